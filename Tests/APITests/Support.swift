@@ -120,7 +120,7 @@ struct Fixture {
         var plan = try write(method, target, fields, body: body)
         plan = plan.warningOfTakeover(in: keyspace) ?? plan
         let outcome = apply(
-            plan.operation(at: keyspace.revision, level: keyspace.agreedLevel),
+            plan.operation(at: keyspace.revision),
             idempotencyKey: plan.idempotencyKey)
         let response = api.render(write: plan, outcome: outcome, context: context)
         if let summary = plan.summary(of: outcome) {

@@ -10,33 +10,28 @@ import Testing
         try fixture.answer(.post, "/tasks", ["Content-Type": "application/json"], body: body)
     }
 
-    @Test(arguments: [FormatLevel.taskControl, .taskFailures], ["provisional-claim", "wait=1"])
-    func `a claim is provisional on request, if the level allows it`(level: FormatLevel, prefer: String)
-        throws
-    {
+    @Test(arguments: ["provisional-claim", "wait=1"])
+    func `a claim is provisional on request`(prefer: String) throws {
         let plan = try write(.post, "/tasks/claim?worker=w", ["Prefer": prefer])
-        let claim = try #require(plan.operation(at: .zero, level: level).action as? ClaimTasks)
-        #expect(claim.isProvisional == (level == .taskFailures && prefer == "provisional-claim"))
+        let claim = try #require(plan.operation(at: .zero).action as? ClaimTasks)
+        #expect(claim.isProvisional == (prefer == "provisional-claim"))
     }
 
-    @Test(arguments: [FormatLevel.taskControl, .storedTraces])
-    func `tasks and messages carry the caller's trace if the level allows it`(level: FormatLevel) throws {
+    @Test func `tasks and messages carry the caller's trace`() throws {
         var fixture = Fixture()
-        fixture.keyspace = Keyspace(level: level)
         let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
-        let expected: String? = level == .storedTraces ? trace : nil
         let fields = ["Content-Type": "application/json", "traceparent": trace]
         for body in [#"{"kind":"k"}"#, #"{"tasks":[{"kind":"k"}]}"#] {
             #expect(try fixture.answer(.post, "/tasks", fields, body: body).status == 201)
             #expect(
-                try fixture.answer(.post, "/tasks/claim?worker=w").json["traceparent"]?.string == expected)
+                try fixture.answer(.post, "/tasks/claim?worker=w").json["traceparent"]?.string == trace)
         }
         #expect(try fixture.answer(.post, "/queues/q", fields, body: "1").status == 201)
-        #expect(try fixture.answer(.post, "/queues/q/receive").fieldText("Parley-Traceparent") == expected)
+        #expect(try fixture.answer(.post, "/queues/q/receive").fieldText("Parley-Traceparent") == trace)
         let nested = #"{"then":[{"txn":{"then":[{"enqueue":{"queue":"q","body":"2"}}]}}]}"#
         #expect(try fixture.answer(.post, "/txn", fields, body: nested).status == 200)
         let received = try fixture.answer(.post, "/queues/q/receive?max=2")
-        #expect(received.json["items"]?[0]?["traceparent"]?.string == expected)
+        #expect(received.json["items"]?[0]?["traceparent"]?.string == trace)
     }
 
     @Test func `a task is added, claimed with a token and completed once`() throws {

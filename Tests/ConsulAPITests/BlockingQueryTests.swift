@@ -67,7 +67,7 @@ import Testing
     }
 
     @Test func `a deletion that was compacted before an upgrade is not missed`() {
-        let old: TestNode = TestNode(level: .consulAPI)
+        let old: TestNode = TestNode(level: FormatLevel(3))
         for key in ["a/1", "a/2"] { old.put("kv/\(key)") }
         old.send(.delete, "kv/a/2")
         old.apply(.compact(old.keyspace.revision))

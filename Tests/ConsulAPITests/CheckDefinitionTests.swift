@@ -5,9 +5,9 @@ import Testing
 @testable import ConsulAPI
 
 @Suite struct CheckDefinitionTests {
-    private func parse(_ members: String, level: FormatLevel = .newest) throws -> CheckDefinition {
+    private func parse(_ members: String) throws -> CheckDefinition {
         let fields = try RequestObject(body: Array(#"{"Name":"c","Interval":"1s",\#(members)}"#.utf8))
-        return try HealthCheck(agent: fields, host: "fd00::1", level: level).definition
+        return try HealthCheck(agent: fields, host: "fd00::1").definition
     }
 
     @Test(arguments: [
@@ -20,14 +20,10 @@ import Testing
         #expect(check.target == target && check.validationError == nil)
     }
 
-    @Test func `only new options need the new level`() throws {
+    @Test func `redirects are followed unless they are disabled`() throws {
         let http = #""HTTP":"https://a.test/""#
         #expect(try parse(http).options.followsRedirects)
-        #expect(try parse(http + #","DisableRedirects":true"#).requiredLevel == .services)
-        #expect(try parse(http, level: .services).requiredLevel == .services)
-        for members in [http + #","Body":"x""#, http + #","TLSServerName":"b""#, #""GRPC":"a:1""#] {
-            #expect(try parse(members, level: .services).requiredLevel == .extendedProbes)
-        }
+        #expect(try !parse(http + #","DisableRedirects":true"#).options.followsRedirects)
     }
 
     @Test func `contradictory and malformed definitions are rejected`() throws {

@@ -22,7 +22,7 @@ extension TestNode {
 
 @Suite struct HostTests {
     private let node: TestNode = TestNode()
-    private let old: TestNode = TestNode(level: .consulAPI)
+    private let old: TestNode = TestNode(level: FormatLevel(3))
     private let web: String = #"{"Name":"web","Check":{"TTL":"9s","Status":"passing"}}"#
     private let disk: String = #"{"Name":"disk","TTL":"9s"}"#
 
@@ -35,7 +35,7 @@ extension TestNode {
     }
 
     @Test func `an instance from before an upgrade keeps working, and moves with its session`() {
-        old.local(1, .put, "agent/service/register", web)
+        old.send(.put, "agent/service/register", web, from: "127.0.0.1")
         old.apply(.coordinate(.agree(.newest)))
         old.local(1, .put, "session/create", #"{"Checks":["service:web"]}"#)
         #expect(old.local(1, .put, "agent/check/pass/service:web").status == 200)
@@ -50,11 +50,10 @@ extension TestNode {
 
     @Test func `maintenance after an upgrade takes out only the machine's own instances`() {
         for id in 1...2 {
-            old.local(
-                id, .put, "agent/service/register", #"{"Name":"web","ID":"\#(id)","Address":"10.0.0.\#(id)"}"#
-            )
+            let body: String = #"{"Name":"web","ID":"\#(id)","Address":"10.0.0.\#(id)"}"#
+            old.send(.put, "agent/service/register", body, from: "127.0.0.1")
         }
-        old.local(1, .put, "agent/check/register", disk)
+        old.send(.put, "agent/check/register", disk, from: "127.0.0.1")
         old.apply(.coordinate(.agree(.newest)))
         old.local(1, .put, "agent/maintenance?enable=true")
         #expect(old.get("health/service/web?passing").column("Service", "ID") == ["2"])
@@ -96,13 +95,9 @@ extension TestNode {
         #expect(node.send(.get, "agent/members", from: "::1").json == .array([agent]))
     }
 
-    @Test func `new formats and effects wait for the upgrade`() {
+    @Test func `a host's check from before an upgrade takes effect with it`() {
         old.put("agent/service/register", web)
         old.put("agent/check/register", disk)
-        #expect(old.put("agent/maintenance?enable=true").text.contains("level 4"))
-        for body in [#"{"Name":"a.b"}"#, #"{"Name":"a","TaggedAddresses":{"lan":{"Port":1}}}"#] {
-            #expect(old.put("agent/service/register", body).text.contains("level 4"))
-        }
         #expect(old.passingHosts == ["192.0.2.1"])
         old.apply(.coordinate(.agree(.newest)))
         #expect(old.passingHosts == [])

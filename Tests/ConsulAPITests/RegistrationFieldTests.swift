@@ -24,17 +24,16 @@ import Testing
         check(#""TLSServerName":"b","TLSSkipVerify":true,"DeregisterCriticalServiceAfter":"1h""#),
         check(#""SuccessBeforePassing":2,"FailuresBeforeWarning":3"#),
     ])
-    func `ordinary fields are accepted at level 4`(body: String) {
-        #expect(TestNode(level: .serviceHosts).put("agent/service/register", body).text == "")
+    func `ordinary fields are accepted`(body: String) {
+        #expect(node.put("agent/service/register", body).text == "")
     }
 
     @Test(arguments: [
         #"{"Name":"Order Service"}"#, service(#""Tags":["\#(String(repeating: "t", count: 2_000))"]"#),
         check(#""FailuresBeforeWarning":1"#),
     ])
-    func `some need level 5`(body: String) {
+    func `so are spaces, long tags and a warning threshold`(body: String) {
         #expect(node.put("agent/service/register", body).status == 200)
-        #expect(TestNode(level: .serviceHosts).put("agent/service/register", body).text.contains("level 5"))
     }
 
     @Test func `the others are refused by name`() {

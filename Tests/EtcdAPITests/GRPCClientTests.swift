@@ -91,9 +91,8 @@ private final class Channel: CallChannel {
         #expect(server.deadline == Instant.zero + .seconds(15))
     }
 
-    @Test(arguments: [(1_024, 3, true), (1_025, 3, false), (1_100, 4, true), (1_101, 4, false)])
-    func `a transaction is limited by the option and the format level`(count: Int, level: Int, fits: Bool) {
-        node.keyspace = Keyspace(level: FormatLevel(UInt16(level)))
+    @Test(arguments: [(1_100, true), (1_101, false)])
+    func `a transaction is limited by the option`(count: Int, fits: Bool) {
         let keys = (0..<count).map { Array("\($0)".utf8) }
         server.begin(
             call(.txn) { writer in

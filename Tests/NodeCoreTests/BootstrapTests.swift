@@ -73,12 +73,6 @@ import WAL
         #expect(replaced.isReplaced && replaced.deadline == .never)
     }
 
-    @Test func `a peer that does not support the bootstrap query implies an existing cluster`() {
-        var first = Self.node(1)
-        #expect(round(&first) { $0 == 2 ? .unsupported : Self.empty($0) } == nil)
-        #expect(first.isReplaced)
-    }
-
     @Test func `voter state round-trips through its encoding, and corrupt bytes are rejected`() {
         let voterState = VoterState(disk: .max, hasVote: true, bootstrapDisks: Self.founders)
         var bytes = voterState.encode()

@@ -82,7 +82,7 @@ private final class Cluster {
             case .post(let envelope):
                 deliver(envelope)
                 inboxes[node].append(.peerResponded(envelope.to, batch: envelope.batch, nil))
-            case .respond(_, let envelope, _): if !envelope.messages.isEmpty { deliver(envelope) }
+            case .respond(_, let envelope): if !envelope.messages.isEmpty { deliver(envelope) }
             case .consistency(.hash(let keyspace, let round)):
                 var hasher = KeyspaceHasher(keyspace)
                 inboxes[node].append(.hashed(round, hasher.finish()))
@@ -101,7 +101,7 @@ private final class Cluster {
             return drops(message, to)
         }
         counter += 1
-        inboxes[to].append(.peerRequest(PeerRequestID(counter), envelope, wantsJSON: false))
+        inboxes[to].append(.peerRequest(PeerRequestID(counter), envelope))
     }
 }
 
@@ -215,13 +215,6 @@ private final class Cluster {
         cluster.run(seconds: 1)
         let later = cluster.results[node].filter { $0.round > after }
         #expect(later.count == 1 && later.first?.reports.compactMap(\.digest).count == voters)
-    }
-
-    @Test func `no digest messages are sent below format level 3`() {
-        let cluster = Cluster(voters: 3, level: FormatLevel(2))
-        _ = cluster.nodes[0].requestComparison()
-        cluster.run(seconds: 12, writing: true)
-        #expect(cluster.leader != nil && cluster.digestMessages == 0)
     }
 
     @Test func `the comparison interval grows with the state size, up to a limit`() {

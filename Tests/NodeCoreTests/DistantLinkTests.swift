@@ -11,12 +11,9 @@ struct DistantLinkTests {
         return .inbox(InboxMessage(sender: "n1", recipient: "n2", channel: "c", id: id, body: body))
     }
 
-    @Test(arguments: [
-        (1, true, 1, 3), (150, false, 1, 3), (150, true, 1, 64), (150, true, 64 << 10, 24),
-        (150, true, 1 << 20, 2),
-    ])
-    func `a distant peer with a channel has more requests in flight`(
-        roundTrip: Int, hasChannel: Bool, bytes: Int, expected: Int
+    @Test(arguments: [(1, 1, 3), (150, 1, 64), (150, 64 << 10, 24), (150, 1 << 20, 2)])
+    func `a distant peer has more requests in flight`(
+        roundTrip: Int, bytes: Int, expected: Int
     ) {
         var link = PeerLink(NodeID(2))
         let now = Instant.zero + .milliseconds(roundTrip)
@@ -25,7 +22,7 @@ struct DistantLinkTests {
         link.responded(first?.batch ?? 0, at: now)
         for number in UInt64(2)...100 {
             _ = link.enqueue(note(number, bytes: bytes), at: now)
-            _ = link.nextBatch(at: now, hasChannel: hasChannel)
+            _ = link.nextBatch(at: now)
         }
         #expect(link.inFlight.count == expected)
     }

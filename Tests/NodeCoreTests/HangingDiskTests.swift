@@ -76,8 +76,8 @@ private struct Trio {
             // The request ID encodes the sender and the batch.
             let request = PeerRequestID(UInt64(index) << 32 | envelope.batch)
             guard let to = Self.members.firstIndex(of: envelope.to) else { return }
-            waiting.append((to, .peerRequest(request, envelope, wantsJSON: false)))
-        case .respond(let request, let envelope, _):
+            waiting.append((to, .peerRequest(request, envelope)))
+        case .respond(let request, let envelope):
             let asker = Int(request.rawValue >> 32)
             let batch = request.rawValue & 0xffff_ffff
             waiting.append((asker, .peerResponded(Self.members[index], batch: batch, envelope)))

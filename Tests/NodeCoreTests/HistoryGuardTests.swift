@@ -80,7 +80,7 @@ import Wire
         let isRejected = node.rejectsHistory(of: envelope)
         if !isRejected {
             node.step(
-                .peerRequest(PeerRequestID(batch), envelope, wantsJSON: false), at: now, wall: Self.wall)
+                .peerRequest(PeerRequestID(batch), envelope), at: now, wall: Self.wall)
         }
         endTurn()
         return isRejected
@@ -222,7 +222,7 @@ import Wire
         node = Self.node(Self.restored)
         let entry = Entry(
             index: LogIndex(3), term: Term(2), kind: .command,
-            payload: Self.command(.coordinate(.agree(.historyIdentity)), 3))
+            payload: Self.command(.coordinate(.agree(.oldestServed)), 3))
         let base = LogPosition(index: LogIndex(2), term: Term(1))
         receive(
             .append(Append(previous: base, entries: [entry], commit: base.index)), from: 2, term: 2, stamp)

@@ -23,7 +23,7 @@ struct DrivenNode {
         for effect in effects {
             switch effect {
             case .post(let envelope): posts.append(envelope)
-            case .respond(_, let envelope, _): responses += envelope.messages
+            case .respond(_, let envelope): responses += envelope.messages
             case .log(.persist(let persist)):
                 step(.log(.persisted(sequence: persist.sequence, thenSend: persist.thenSend)))
             default: break
@@ -36,7 +36,7 @@ struct DrivenNode {
         let envelope = Envelope(
             cluster: ClusterID(7), from: NodeID(peer), to: NodeID(1), incarnation: 5, batch: batch,
             messages: [message])
-        step(.peerRequest(PeerRequestID(batch), envelope, wantsJSON: false))
+        step(.peerRequest(PeerRequestID(batch), envelope))
     }
 
     mutating func receive(_ body: Message.Body, from peer: UInt64, term: UInt64 = 5) {

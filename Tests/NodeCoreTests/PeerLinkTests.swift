@@ -73,7 +73,7 @@ private final class Window {
     private func hold(_ number: UInt64, at now: Int) {
         link.hold(
             PeerLink.HeldRequest(
-                id: PeerRequestID(number), since: .milliseconds(now), releaseAfter: .max, wantsJSON: false)
+                id: PeerRequestID(number), since: .milliseconds(now), releaseAfter: .max)
         )
     }
 

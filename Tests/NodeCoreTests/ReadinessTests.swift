@@ -63,10 +63,6 @@ private func numbered(_ nodes: [NodeObservation]) -> [NodeID: NodeObservation] {
             readyTime { [node(.rebuilding), $0 % 10 == 0 ? node(.voting) : .down, node(.voting)] } == nil)
     }
 
-    @Test func `beside older releases a node waits while its replica makes progress`() {
-        #expect(readyTime { [node(.rebuilding, index: min($0, 100)), .unsupported, .unsupported] } == 130)
-    }
-
     @Test func `failed replicas do not keep all nodes unready`() {
         let unready = node(.voting) { $0.isReady = false }
         #expect(readyTime { _ in [node(.unavailable), unready, unready] } == 30)
@@ -138,7 +134,6 @@ private func numbered(_ nodes: [NodeObservation]) -> [NodeID: NodeObservation] {
     }
 
     @Test func `the other replicas must be current`() {
-        #expect(blockers(shard, [node(.voting), .unsupported]) == nil)
         for other in [.down, .silent, node(.rebuilding), node(.lagging), node(.voting, group: .first)] {
             #expect(blockers(shard, [node(.voting), other]) == [n3])
         }

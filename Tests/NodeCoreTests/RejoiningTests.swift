@@ -47,7 +47,7 @@ import Wire
                 case .post(let envelope):
                     take(envelope)
                     events.append(.peerResponded(envelope.to, batch: envelope.batch, nil))
-                case .respond(_, let envelope, _): take(envelope)
+                case .respond(_, let envelope): take(envelope)
                 default: break
                 }
             }
@@ -65,7 +65,7 @@ import Wire
         let envelope = Envelope(
             cluster: ClusterID(7), from: Self.leader, to: NodeID(1), incarnation: 5, batch: batch,
             messages: [.consensus(message)])
-        step(.peerRequest(PeerRequestID(batch), envelope, wantsJSON: false))
+        step(.peerRequest(PeerRequestID(batch), envelope))
     }
 
     /// Advances time while the leader sends heartbeats.

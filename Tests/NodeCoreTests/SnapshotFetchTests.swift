@@ -46,7 +46,7 @@ import Wire
         let envelope = Envelope(
             cluster: ClusterID(7), from: leader, to: NodeID(1), incarnation: 5, batch: batch,
             messages: [.consensus(message)])
-        return fetch(in: step(.peerRequest(PeerRequestID(batch), envelope, wantsJSON: false)))
+        return fetch(in: step(.peerRequest(PeerRequestID(batch), envelope)))
     }
 
     private mutating func step(_ event: NodeEvent) -> [NodeEffect] {

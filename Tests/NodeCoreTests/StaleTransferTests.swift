@@ -19,7 +19,7 @@ import Wire
                 cluster: ClusterID(7), from: NodeID(2), to: NodeID(1), incarnation: 5, batch: batch,
                 messages: [.consensus(message)])
             node.step(
-                .peerRequest(PeerRequestID(batch), envelope, wantsJSON: false), at: .zero,
+                .peerRequest(PeerRequestID(batch), envelope), at: .zero,
                 wall: WallTime(milliseconds: 1))
         }
         for batch in 1...2 + lateness where batch != 2 {

@@ -52,7 +52,7 @@ import Wire
         let envelope = Envelope(
             cluster: ClusterID(7), from: peer, to: NodeID(1), incarnation: 5, batch: 1,
             messages: [.consensus(message)])
-        return .peerRequest(PeerRequestID(1), envelope, wantsJSON: false)
+        return .peerRequest(PeerRequestID(1), envelope)
     }
 
     private mutating func meets(_ peer: UInt64) -> Bool { node.acceptPeer(NodeID(peer)) }

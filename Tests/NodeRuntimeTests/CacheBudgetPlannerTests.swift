@@ -26,12 +26,10 @@ import Testing
         }
     }
 
-    @Test func `the smallest memory limit becomes the budget once the format level is agreed`() {
-        var leader = Leader(state: Keyspace(level: .members))
+    @Test func `the smallest memory limit becomes the budget`() {
+        var leader = Leader()
         leader.planner.record(limit: "\(128 << 20)", of: NodeID(2))
         leader.planner.record(limit: "-5", of: NodeID(3))
-        #expect(leader.look() == nil)
-        leader.apply(.coordinate(.agree(.cacheBudget)))
         #expect(leader.look() == 128)
         #expect(leader.look() == nil)
         #expect(leader.look(isFull: true) == 128 && leader.state.coordination.budget.isMemoryFull)
@@ -84,14 +82,10 @@ import Testing
         #expect(budget?.idempotencyRecords == 4 << 20 && budget?.memoryLimit == 512 << 20)
     }
 
-    @Test func `request outcomes are trimmed to the group's share from level 4 on`() throws {
+    @Test func `request outcomes are trimmed to the group's share`() throws {
         var leader: Leader = Leader()
-        leader.state = keyspace(3_000, level: .cacheBudget)
+        leader.state = keyspace(3_000)
         #expect(leader.look() == 512)
-        let early: TrimRequestOutcomes? = leader.planner.outcomeTrim(
-            for: leader.state, divisor: 512, at: .zero)
-        #expect(early == nil)
-        leader.apply(.coordinate(.agree(.namespaceLimits)))
         let trim: TrimRequestOutcomes? = leader.planner.outcomeTrim(
             for: leader.state, divisor: 512, at: .zero)
         leader.apply(.act(try #require(trim)))

@@ -11,10 +11,10 @@ import Testing
 
     @Test func `a maximum level below the level of the data causes a warning`() {
         var configuration = plain
-        configuration.maxFormatLevel = .first
+        configuration.maxFormatLevel = .oldestServed
         #expect(configuration.warnings(dataLevel: .first, memberURL: "http://n1:7071").isEmpty)
         let warnings = configuration.warnings(dataLevel: .newest, memberURL: "http://n1:7071")
-        #expect(warnings.map { $0.hasPrefix("--max-level 1 ") } == [true])
+        #expect(warnings.map { $0.hasPrefix("--max-level 5 ") } == [true])
     }
 
     @Test func `an empty node warns if other machines can act as its peers`() throws {

@@ -6,9 +6,8 @@ import Testing
 @testable import Replication
 
 struct GraceTests {
-    @Test(arguments: [FormatLevel(3), .outageGrace])
-    func `a paused leader restarts a lease, and logs that if all members can read it`(level: FormatLevel) {
-        var owner = ReplicaHarness.alone(level: level)
+    @Test func `a paused leader restarts a lease, and logs that`() {
+        var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 10)
         _ = owner.live(.seconds(9))
         owner.now = owner.now + .seconds(30)
@@ -17,7 +16,7 @@ struct GraceTests {
         let entries: Int = effects.appended.count {
             (try? Command(decoding: $0))?.operation.action is GrantGrace
         }
-        #expect(entries == (level == .outageGrace ? 1 : 0))
+        #expect(entries == 1)
         #expect(owner.live(.milliseconds(1)).firings.count == 1)
     }
 

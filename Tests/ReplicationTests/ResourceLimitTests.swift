@@ -59,24 +59,7 @@ import Testing
         #expect(effects.forwardRejections.map(\.requests) == [[ReplicaHarness.request(4)]])
     }
 
-    @Test func `below level 3 an idle leader frees compacted history with no-ops`() {
-        var owner = ReplicaHarness(level: .members)
-        owner.lead()
-        for token in 1...100 {
-            owner.turn(owner.put(UInt64(token)))
-            owner.commit()
-        }
-        owner.turn(write(101, .compact(owner.replica.keyspace.revision), owner))
-        owner.commit()
-        #expect(owner.replica.keyspace.changeCount > 50)
-        let proposed = owner.wait(.milliseconds(15)).appended.count
-        #expect(proposed == 1_024)
-        owner.commit()
-        #expect(owner.replica.keyspace.changeCount == 0)
-        #expect(owner.wait(.milliseconds(50)).appended.isEmpty)
-    }
-
-    @Test func `from level 3 one entry frees many versions, and the next waits for its commit`() {
+    @Test func `one entry frees many versions, and the next waits for its commit`() {
         var limits = Replica.Limits()
         limits.freeingCount = 60
         var owner = ReplicaHarness(limits: limits)

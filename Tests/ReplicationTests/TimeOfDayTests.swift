@@ -66,18 +66,6 @@ struct TimeOfDayTests {
         #expect(states(owner) == [.ready])
     }
 
-    @Test func `at the first format level, log time does not follow a clock that is set back`() {
-        var owner = ReplicaHarness.alone(level: .first)
-        let start = owner.wall.milliseconds
-        owner.wall = WallTime(milliseconds: start + Self.hours)
-        owner.turn(owner.put(7))
-        owner.settle()
-        owner.wall = WallTime(milliseconds: start + 1_000)
-        add(&owner, at: start + 600_000)
-        #expect(states(owner) == [.waiting])
-        #expect(owner.replica.keyspace.lastTime.milliseconds == start + Self.hours)
-    }
-
     @Test func `correcting the wall clock moves log time back before the next write`() throws {
         var owner = ReplicaHarness.alone()
         let start = owner.wall.milliseconds
@@ -125,26 +113,5 @@ struct TimeOfDayTests {
         owner.wall = WallTime(milliseconds: start + Self.hours + 5_000)
         live(&owner, milliseconds: 1_000)
         #expect(states(owner) == [.ready])
-    }
-
-    @Test func `with first-release nodes, log time is not rewound and tasks still start on time`() {
-        var owner = ReplicaHarness(level: .first)
-        owner.lead()
-        let start = owner.wall.milliseconds
-        owner.wall = WallTime(milliseconds: start + Self.hours)
-        owner.turn(owner.put(7))
-        owner.commit()
-        owner.wall = WallTime(milliseconds: start)
-        var task = NewTask(kind: "noon")
-        task.start = .at(WallTime(milliseconds: start + 600_000))
-        let operation = Store.Operation.act(AddTask(task))
-        let write = Write(
-            token: 8, requestID: ReplicaHarness.request(8), operation: operation,
-            deadline: owner.now + .seconds(10))
-        let effects = owner.turn(.write(write))
-        owner.commit()
-        #expect(effects.timerCommands.isEmpty)
-        #expect(states(owner) == [.waiting])
-        #expect(owner.replica.keyspace.lastTime.milliseconds == start + Self.hours)
     }
 }

@@ -21,7 +21,7 @@ struct InvariantGraceTests {
         let (scene, timer) = try grant(OutagesGrantGrace())
         for step in [0, 10] + Array(repeating: 1, count: seconds) {
             scene.observations.time = scene.observations.time + .seconds(step)
-            try scene.turn(0) { ($0.isReady, $0.state.level) = (true, .newest) }
+            try scene.turn(0) { $0.isReady = true }
         }
         try scene.commit(
             [command(3, 1, request: 2, .coordinate(.timers(.fire(term: Term(1), [timer]))))], by: 0)

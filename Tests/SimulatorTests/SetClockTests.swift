@@ -5,7 +5,7 @@ import Testing
 
 /// Clusters whose clocks are set incorrectly and then corrected.
 struct SetClockTests {
-    private func run(_ seed: UInt64, at level: FormatLevel) -> Violation? {
+    private func run(_ seed: UInt64) -> Violation? {
         var reduction = Reduction()
         reduction.safety = .seconds(12)
         var plan = Plan(seed: seed, profile: .lite, reduction: reduction)
@@ -16,7 +16,6 @@ struct SetClockTests {
                 action: .stepWallClock(target, milliseconds: hours * 3_600_000))
         }
         plan.faults = [
-            PlannedFault(number: 0, at: .zero, duration: .seconds(10), action: .oldRelease(level)),
             fault(1_200, lasts: 1_000, .leader(otherwise: 0), hours: 2),
             fault(1_500, lasts: 1_800, .node(1), hours: -1),
             fault(2_800, lasts: 900, .leader(otherwise: 2), hours: 5),
@@ -26,8 +25,6 @@ struct SetClockTests {
 
     @Test(arguments: UInt64(1)...4)
     func `the log's time recovers from a wall-clock jump without violating an invariant`(seed: UInt64) {
-        #expect(run(seed, at: .newest) == nil)
-        // With members on the first release, the correction must wait for their upgrade (I62).
-        #expect(run(seed, at: .first) == nil)
+        #expect(run(seed) == nil)
     }
 }

@@ -16,7 +16,7 @@ struct BinaryTests {
 
     @Test func `a batch encodes to pinned bytes, including its checksum`() throws {
         let bytes = envelope([samples[4].message, samples[10].message]).encode()
-        #expect(bytes == header + hex("02 03030507ac02 0803 a1fc00ad"))
+        #expect(bytes == header + hex("02 03030507ac02 0803 ac090afe"))
     }
 
     @Test func `an empty batch and one with every message kind round-trip`() throws {
@@ -46,7 +46,7 @@ struct BinaryTests {
                 let error = #expect(throws: WireError.self) { try Envelope(decoding: wrong) }
                 switch index {
                 case 0..<4: #expect(error == .notAnEnvelope)
-                case 4..<6 where ![[3, 0], [6, 0]].contains(wrong[4...5]):
+                case 4..<6 where ![[2, 0], [4, 0], [7, 0]].contains(wrong[4...5]):
                     #expect(error == .unknownVersion(UInt16(wrong[4]) | UInt16(wrong[5]) << 8))
                 default: #expect(error == .damaged)
                 }
@@ -63,11 +63,11 @@ struct BinaryTests {
         #expect(WireError.unknownVersion(8).description.contains("this node supports up to 7"))
     }
 
-    @Test func `a batch carries its cluster's agreed format level`() throws {
+    @Test func `a batch carries its cluster's format level, and at least the oldest that is served`() throws {
         var batch = envelope([])
-        #expect(batch.encode()[4...5] == [2, 0])
-        batch.level = .members
-        #expect(batch.encode()[4...5] == [3, 0])
+        #expect(batch.encode()[4...5] == [6, 0])
+        batch.level = .first
+        #expect(batch.encode()[4...5] == [6, 0])
         batch.level = .newest
         #expect(batch.encode()[4...5] == [7, 0])
         #expect(try Envelope(decoding: batch.encode()) == batch)
@@ -108,12 +108,21 @@ struct BinaryTests {
         #expect(throws: WireError.malformed, "\(name)") { try Envelope(decoding: sealed(header + hex(rest))) }
     }
 
+    @Test(arguments: 2...5 as ClosedRange<UInt8>)
+    func `a batch from a new replica of release 0.5.0 is read`(version: UInt8) throws {
+        var bytes: [UInt8] = (version < 4 ? addressing + [0] : header) + [1] + samples[4].bytes
+        bytes[4] = version
+        var expected: Envelope = envelope([samples[4].message])
+        expected.level = FormatLevel(UInt16(version) - 1)
+        #expect(try Envelope(decoding: sealed(bytes)) == expected)
+    }
+
     @Test func `a batch carries its sender's hybrid clock`() throws {
         var batch = envelope([samples[4].message])
         batch.clock = HybridTime(WallTime(milliseconds: 0x0102_0304_0506), 0x0708)
         let bytes = batch.encode()
-        let start = Array(header.dropLast())
-        #expect(bytes.starts(with: start + hex("01 0605040302010000 0807 01")))
+        let start = addressing
+        #expect(bytes.starts(with: start + hex("01 0605040302010000 0807") + noHistory + [1]))
         #expect(try Envelope(decoding: bytes) == batch)
         #expect(throws: WireError.malformed) { try Envelope(decoding: sealed(start + hex("02 00"))) }
         #expect(throws: WireError.malformed) { try Envelope(decoding: sealed(start + hex("01 060504"))) }

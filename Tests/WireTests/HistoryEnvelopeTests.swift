@@ -17,17 +17,10 @@ import Wire
             HistoryStamp(), HistoryStamp(origin: 5), HistoryStamp(id: HistoryID(6), since: LogIndex(3)),
             HistoryStamp(origin: .max, id: HistoryID(.max), since: LogIndex(1 << 40)),
         ], [nil, HistoryID(.max)])
-    func `format level 3 carries the history stamp`(stamp: HistoryStamp, unapplied: HistoryID?) throws {
-        let sent = envelope(.historyIdentity, stamp, unapplied)
+    func `a batch carries the history stamp`(stamp: HistoryStamp, unapplied: HistoryID?) throws {
+        let sent = envelope(.oldestServed, stamp, unapplied)
         #expect(try Envelope(decoding: sent.encode()) == sent)
         #expect(HistoryStamp(stamp.description) == stamp)
-    }
-
-    @Test(arguments: [FormatLevel.first, FormatLevel(2)])
-    func `the history stamp does not change the encoding at earlier format levels`(level: FormatLevel) {
-        let stamp = HistoryStamp(origin: 5, id: HistoryID(6), since: LogIndex(3))
-        #expect(
-            envelope(level, stamp, HistoryID(9)).encode() == envelope(level, HistoryStamp(), nil).encode())
     }
 
     @Test(arguments: ["", "1-2", "1-2-3-4", "1-x-3", "10000000000000000-1-1"])

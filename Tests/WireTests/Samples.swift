@@ -173,8 +173,11 @@ func envelope(_ messages: [PeerMessage]) -> Envelope {
         messages: messages)
 }
 
+/// The fields of ``envelope(_:)`` up to the clock.
+let addressing: [UInt8] = hex("50524c59 0600 8877665544332211 01 01 02 edfe000000000000 ac02")
+let noHistory: [UInt8] = [UInt8](repeating: 0, count: 18)
 /// The header that ``envelope(_:)`` has, up to the number of messages.
-let header = hex("50524c59 0200 8877665544332211 01 01 02 edfe000000000000 ac02 00")
+let header: [UInt8] = addressing + [0] + noHistory
 
 /// Returns the bytes followed by their checksum.
 func sealed(_ bytes: [UInt8]) -> [UInt8] {

@@ -7,8 +7,6 @@ package struct MembershipStats: DiagnosticCheck {
     package enum QueryResult: Sendable, Equatable {
         /// The peer returned its report.
         case reported
-        /// The peer runs a release that does not support the query.
-        case tooOld
         /// A different node, or a node of another cluster, responded at the peer's URL.
         case wrongNode
         /// The peer has a different history ID (the cluster's random identity): its data comes from another
@@ -23,7 +21,7 @@ package struct MembershipStats: DiagnosticCheck {
 
         var isResponding: Bool {
             switch self {
-            case .reported, .tooOld, .rejected: true
+            case .reported, .rejected: true
             case .wrongNode, .foreignHistory, .unreachable, .none: false
             }
         }
@@ -64,7 +62,7 @@ package struct MembershipStats: DiagnosticCheck {
         fileprivate var isDown: Bool {
             switch queryResult {
             case .none, .rejected(status: 403): silence.map { $0 >= .seconds(2) } ?? true
-            case .reported, .tooOld, .rejected: false
+            case .reported, .rejected: false
             case .wrongNode, .foreignHistory, .unreachable: true
             }
         }
@@ -107,8 +105,6 @@ package struct MembershipStats: DiagnosticCheck {
         peers.compactMap { peer in
             switch peer.queryResult {
             case .reported: nil
-            case .tooOld:
-                "\(peer.name) could not be queried: it runs \(peer.version ?? "an earlier release")"
             case .wrongNode: "\(peer.name) could not be queried: a different node responds at \(peer.url)"
             case .foreignHistory:
                 "\(peer.name) could not be queried: its data comes from a different bootstrap or restore"

@@ -10,7 +10,7 @@ package struct Report: Sendable, Equatable {
     package var unknown: [String]
     /// The bytes of memory that the node uses, by category.
     package var memory: [JSONValue.Member] = []
-    /// Whether the node has a cluster key. Only reports to peers state it, and earlier releases omit it.
+    /// Whether the node has a cluster key. Only reports to peers state it.
     package var hasClusterKey: Bool?
 
     /// Sorts and deduplicates the findings.

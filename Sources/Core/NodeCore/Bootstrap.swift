@@ -14,9 +14,6 @@ public struct Bootstrap: Sendable {
     public enum Reply: Sendable, Equatable {
         /// The voter state stored in the member's data directory.
         case voterState(VoterState)
-        /// The member runs an older release that does not support the query. This implies that a cluster
-        /// already exists.
-        case unsupported
         /// The member doesn't know yet whether a cluster exists, or was unreachable.
         case none
     }
@@ -88,9 +85,6 @@ public struct Bootstrap: Sendable {
         poll.schedule(node, at: now + PeerPoll.retryDelay)
         switch reply {
         case .none: return nil
-        case .unsupported:
-            isReplaced = true
-            return nil
         case .voterState(let other) where other.hasVote:
             voterState.bootstrapDisks = other.bootstrapDisks
             guard other.bootstrapDisks.contains(BootstrapDisk(node: localID, disk: voterState.disk)) else {

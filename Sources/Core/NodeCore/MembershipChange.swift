@@ -133,7 +133,7 @@ extension Node {
         if isPlanted(.leavesJointAgain), replica.configuration.isJoint, !replica.raft.configuration.isJoint {
             return step(.changeMembers(replica.raft.configuration), now, wall)
         }
-        var isReady = replica.raft.isReady
+        var isReady = replica.isReady
         if isPlanted(.changesMembersEarly) { isReady = true }
         guard isReady, isCommitted, replica.raft.transferTarget == nil else { return }
         switch membershipStep(at: now) {
@@ -204,7 +204,7 @@ extension Node {
                 let envelope = Envelope(
                     cluster: cluster, from: localID, to: links[index].id, incarnation: incarnation, batch: 0,
                     messages: [])
-                pending.append(.respond(request.id, envelope, wantsJSON: request.wantsJSON))
+                pending.append(.respond(request.id, envelope))
             }
             clearForeignHistory(of: links[index].id)
             links.remove(at: index)

@@ -8,13 +8,12 @@ extension Node {
     /// Sends the messages queued in this event loop iteration. They are piggybacked on responses to the
     /// peers' HTTP requests if possible, and otherwise sent in new requests.
     mutating func exchange(at now: Instant) {
-        let hasChannel: Bool = replica.keyspace.agreedLevel >= .peerChannels
         for index in links.indices {
             while let (request, messages, batch) = links[index].nextResponse(durable: durable, at: now) {
                 let envelope = envelope(messages, batch, to: links[index].id)
-                pending.append(.respond(request.id, envelope, wantsJSON: request.wantsJSON))
+                pending.append(.respond(request.id, envelope))
             }
-            while let (messages, batch) = links[index].nextBatch(at: now, hasChannel: hasChannel) {
+            while let (messages, batch) = links[index].nextBatch(at: now) {
                 let envelope = envelope(messages, batch, to: links[index].id)
                 pending.append(.post(envelope))
             }
@@ -49,12 +48,7 @@ extension Node {
             messages: messages)
         envelope.level = replica.keyspace.agreedLevel
         envelope.history = replica.keyspace.history
-        if envelope.history.id == nil, let unapplied = replica.unappliedIdentity() {
-            // Every member can decode `unappliedHistoryID`, because a history ID (cluster identity) is
-            // proposed only after the cluster has agreed on the format level that supports it.
-            envelope.level = max(envelope.level, .historyIdentity)
-            envelope.unappliedHistoryID = unapplied
-        }
+        if envelope.history.id == nil { envelope.unappliedHistoryID = replica.unappliedIdentity() }
         return envelope
     }
 
@@ -66,13 +60,13 @@ extension Node {
     }
 
     mutating func handle(
-        request id: PeerRequestID, _ envelope: Envelope, wantsJSON: Bool, _ now: Instant, _ wall: WallTime
+        request id: PeerRequestID, _ envelope: Envelope, _ now: Instant, _ wall: WallTime
     ) {
         guard let index = linkIndex(envelope.from) else { return }
         handle(envelope, link: index, now, wall)
         if leaderCheck.suspect == envelope.from { endLeaderCheck(suspect: nil, now, wall) }
         if !linkTests.byPeer.isEmpty { reportLinkFailures(to: envelope.from, now, wall) }
-        links[index].hold(PeerLink.HeldRequest(id: id, since: now, releaseAfter: .max, wantsJSON: wantsJSON))
+        links[index].hold(PeerLink.HeldRequest(id: id, since: now, releaseAfter: .max))
     }
 
     mutating func handle(_ envelope: Envelope, link index: Int, _ now: Instant, _ wall: WallTime) {

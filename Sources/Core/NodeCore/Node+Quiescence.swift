@@ -96,8 +96,7 @@ extension Node {
     }
 
     private mutating func isGroupIdle(_ now: Instant, _ wall: WallTime) -> Bool {
-        guard replica.raft.isReady, replica.raft.transferTarget == nil, membershipChange.nextCheck == .never,
-            replica.keyspace.agreedLevel >= .namespaces,
+        guard replica.isReady, replica.raft.transferTarget == nil, membershipChange.nextCheck == .never,
             replica.nextExpiry(at: now, wall: wall) > now + Activity.timerHorizon
         else { return false }
         // A peer that is down wakes the group with its pre-vote when it returns.

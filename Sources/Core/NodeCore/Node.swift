@@ -114,8 +114,8 @@ public struct Node: Sendable {
         case .write(let write): step(.write(write), now, wall)
         case .read(let token, let deadline): step(.read(token: token, deadline: deadline), now, wall)
         case .transferLeadership(let target): step(.transferLeadership(to: target), now, wall)
-        case .peerRequest(let id, let envelope, let wantsJSON):
-            handle(request: id, envelope, wantsJSON: wantsJSON, now, wall)
+        case .peerRequest(let id, let envelope):
+            handle(request: id, envelope, now, wall)
         case .peerRequestClosed(let id):
             for index in links.indices { links[index].forget(id) }
         case .peerResponded(let peer, let batch, let envelope):

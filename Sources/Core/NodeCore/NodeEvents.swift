@@ -23,7 +23,7 @@ public enum NodeEvent: Sendable {
     /// Transfer leadership to this voter, or to the most up-to-date one.
     case transferLeadership(to: NodeID?)
     /// A peer's request with a batch of messages. The caller has verified that it is addressed to this node.
-    case peerRequest(PeerRequestID, Envelope, wantsJSON: Bool)
+    case peerRequest(PeerRequestID, Envelope)
     /// The connection of a peer's request has closed, so no response can be sent.
     case peerRequestClosed(PeerRequestID)
     /// A peer responded to this node's batch of messages, possibly with messages of its own.
@@ -54,7 +54,7 @@ public enum NodeEffect: Sendable {
     /// Send this batch of messages to its recipient, and report the response or failure.
     case post(Envelope)
     /// Respond to a peer's request. Without messages the response is empty.
-    case respond(PeerRequestID, Envelope, wantsJSON: Bool)
+    case respond(PeerRequestID, Envelope)
     /// Fetch a snapshot, part by part, from the given node. `id` is never reused.
     case fetch(id: UInt64, SnapshotReference, from: NodeID)
     /// Cancel the snapshot fetch with this ID.

@@ -13,7 +13,6 @@ public struct PeerLink: Sendable {
         /// The response is held until the disk write with this sequence number is durable, so that it can
         /// carry the acknowledgement.
         var releaseAfter: UInt64
-        var wantsJSON: Bool
     }
 
     /// The limits of one link.
@@ -223,13 +222,10 @@ public struct PeerLink: Sendable {
     }
 
     /// Returns the messages to send in a request now. Nil if there are none, too many requests are in flight,
-    /// or a response will soon carry them. Without a channel, each request in flight needs a connection.
-    mutating func nextBatch(at now: Instant, hasChannel: Bool = false) -> (
-        messages: [PeerMessage], batch: UInt64
-    )? {
+    /// or a response will soon carry them.
+    mutating func nextBatch(at now: Instant) -> (messages: [PeerMessage], batch: UInt64)? {
         let isLowBandwidth = batchLimit < limits.batchBytes
-        let depth: Int =
-            hasChannel && !isFailing ? latency.pipelineDepth(nearby: limits.inFlight) : limits.inFlight
+        let depth: Int = isFailing ? limits.inFlight : latency.pipelineDepth(nearby: limits.inFlight)
         if inFlight.count <= depth, let message = transferMessage.take() {
             sent += 1
             return ([message], begin([message], bytes: message.encodedSizeHint, at: now))

@@ -28,9 +28,6 @@ public struct PeerStateReply: Sendable, Equatable {
         self.committed = committed
         self.lastKnownState = lastKnownState
     }
-
-    /// The reply assumed for a member that runs an older release without this query.
-    public static var unsupported: PeerStateReply { PeerStateReply(voterState: .unsupported) }
 }
 
 extension PeerStateReply {

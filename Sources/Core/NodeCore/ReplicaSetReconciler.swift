@@ -44,8 +44,8 @@ package struct ReplicaSetReconciler {
     }
 
     private func nextStep(for namespace: Namespace, _ node: inout Node, at now: Instant) -> Step? {
-        guard namespace.settledVersion < namespace.version, node.replica.raft.isReady,
-            node.replica.keyspace.agreedLevel >= .namespaces, node.replica.keyspace.historyID != nil
+        guard namespace.settledVersion < namespace.version, node.replica.isReady,
+            node.replica.keyspace.historyID != nil
         else { return nil }
         let adopted = node.replica.keyspace.memberList.version
         if adopted < namespace.version { return .adopt(version: namespace.version) }

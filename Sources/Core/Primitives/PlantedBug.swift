@@ -245,8 +245,6 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
     case refusesDeletionsWithoutRoom
     /// T3: the log's time stays ahead after a wrong clock is corrected.
     case timeStaysAhead
-    /// T4: a command is proposed that a member of the first release can't read.
-    case ignoresAgreedLevel
     /// T5: a node starts with another node's data directory.
     case takesForeignFolder
     /// T6: a write enters the history before earlier, deferred deletions.

@@ -17,8 +17,7 @@ extension Replica {
     /// When the leader must next propose a history ID (the cluster's random identity); never if there is
     /// nothing to propose.
     var identityDeadline: Instant {
-        keyspace.history.id == nil && raft.role == .leader && keyspace.agreedLevel >= .historyIdentity
-            ? historyProposal.retryAt : .never
+        keyspace.history.id == nil && raft.role == .leader ? historyProposal.retryAt : .never
     }
 
     /// On the leader, proposes a history ID (the cluster's random identity) if the state has none yet.
@@ -27,7 +26,6 @@ extension Replica {
         if historyProposal.term != raft.term {
             historyProposal = HistoryProposal(term: raft.term, id: firstUnappliedIdentity()?.id)
         }
-        guard keyspace.agreedLevel >= .historyIdentity else { return }
         // After a restore, propose this command ahead of all others. It advances the store's counters beyond
         // the backup's values, and no other command may use the old values.
         let goesFirst = keyspace.history.isPendingRestore && !proposals.isEmpty

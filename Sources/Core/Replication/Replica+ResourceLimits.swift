@@ -114,12 +114,7 @@ extension Replica {
         guard isActiveLeader, keyspace.appliedIndex >= min(allowance.freeingIndex, raft.lastIndex) else {
             return
         }
-        if keyspace.agreedLevel >= FreeHistory.minLevel {
-            propose(.act(AnyAction(FreeHistory { $0.count = UInt64(limits.freeingCount) })), wall: wall)
-        } else {
-            // Every command frees a few versions as a side effect.
-            propose(noops: limits.freeingCount / Store.Limits().stepsPerCommand, wall: wall)
-        }
+        propose(.act(AnyAction(FreeHistory { $0.count = UInt64(limits.freeingCount) })), wall: wall)
         allowance.freeingIndex = raft.lastIndex + UInt64(proposals.count)
     }
 
@@ -146,14 +141,9 @@ extension Replica {
         if keyspace.appliedIndex > checkpoint.position.index {
             needsCheckpoint = !isCheckpointing
         } else if isActiveLeader {
-            propose(noops: 1, wall: wall)
+            let command: Command = Command(requestID: .none, time: wall, operation: .compact(.zero))
+            proposals.append(
+                QueuedProposal(requestID: .none, term: raft.term, origin: nil, payload: command.encode()))
         }
-    }
-
-    private mutating func propose(noops count: Int, wall: WallTime) {
-        let command = Command(requestID: .none, time: wall, operation: .compact(.zero))
-        let proposal = QueuedProposal(
-            requestID: .none, term: raft.term, origin: nil, payload: command.encode())
-        proposals.append(contentsOf: repeatElement(proposal, count: count))
     }
 }

@@ -28,10 +28,7 @@ extension Replica {
     mutating func correctTime(at now: Instant, wall: WallTime) {
         if isPlanted(.timeStaysAhead) { return timing.aheadSince = nil }
         guard isAhead(of: wall) else { return timing.aheadSince = nil }
-        var level: FormatLevel = keyspace.agreedLevel
-        if isPlanted(.ignoresAgreedLevel) { level = .newest }
-        guard level >= .timeTurnsBack, raft.role == .leader,
-            keyspace.appliedTerm == raft.term, raft.transferTarget == nil
+        guard raft.role == .leader, keyspace.appliedTerm == raft.term, raft.transferTarget == nil
         else { return }
         let since = timing.aheadSince ?? now
         timing.aheadSince = since

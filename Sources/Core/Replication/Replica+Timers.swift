@@ -177,12 +177,11 @@ extension Replica {
         }
         let action = GrantGrace { $0.after = cursor }
         let batch = action.batch(in: keyspace.coordination)
-        // This leader keeps the grace period even if older members can't read the entry.
         for timer in batch.timers {
             let remaining: Instant.TimeAmount = .milliseconds(Int(timer.milliseconds))
             timing.queue.arm(timer.number, at: now + remaining, duration: remaining, now: now)
         }
-        if !batch.timers.isEmpty, keyspace.agreedLevel >= GrantGrace.minLevel {
+        if !batch.timers.isEmpty {
             propose(.act(AnyAction(action)), wall: wall)
             progress.index = raft.lastIndex + UInt64(proposals.count)
         }

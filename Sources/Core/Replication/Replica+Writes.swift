@@ -153,7 +153,6 @@ extension Replica {
         if needsReserve, !isLeaseTraffic { return reject(.overloaded) }
         var operation = write.operation
         if isAhead(of: wall) { operation = operation.withRelativeStart(from: wall) }
-        if keyspace.agreedLevel < .contentTypes { operation = operation.withoutContentTypes }
         if isPlanted(.checksFencesWhenAsked), case .fenced(let fences, let inner) = operation {
             // Injected test bug: check fencing tokens on arrival, and replace each stale token with one that
             // never matches.

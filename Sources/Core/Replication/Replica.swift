@@ -156,6 +156,8 @@ public struct Replica: Sendable {
     var nextTimer = Instant.never
     var allowance = WriteAllowance()
     var historyProposal = HistoryProposal()
+    /// The last term in which this node proposed the oldest level that is served.
+    var levelTerm: Term = .zero
     /// A per-process random number, from which the history ID (the cluster's random identity) is taken if the
     /// cluster has none yet.
     public var entropy: UInt64 = 0
@@ -214,6 +216,7 @@ public struct Replica: Sendable {
     /// When ``ReplicaEvent/timeout`` is due.
     public var deadline: Instant {
         if keyspace.appliedIndex < raft.commit { return .zero }
+        guard isServing else { return min(raft.deadline, nextSweep) }
         var deadline = min(raft.deadline, nextSweep, nextTimer, allowance.freeAt)
         deadline = min(
             deadline, proposals.isEmpty ? .never : batching.proposeAt, batching.commitUpdateAt ?? .never)
@@ -306,15 +309,19 @@ public struct Replica: Sendable {
         if nextConfiguration == nil { raft.advanceLeaderCommit(at: now, into: &raftEffects) }
         performRaftEffects(at: now, into: &effects)
         batching.recordCommit(raft.commit, at: now)
-        correctTime(at: now, wall: wall)
-        submitWaiting(at: now, into: &effects)
-        driveTimers(at: now, wall: wall)
-        driveFreeing(at: now, wall: wall)
         let lacksIdentity = keyspace.history.id == nil
-        if lacksIdentity { identifyHistory(at: now, wall: wall) }
-        propose(at: now, into: &effects)
-        forward(into: &effects)
-        startReadRound(at: now, into: &effects)
+        if isServing {
+            correctTime(at: now, wall: wall)
+            submitWaiting(at: now, into: &effects)
+            driveTimers(at: now, wall: wall)
+            driveFreeing(at: now, wall: wall)
+            if lacksIdentity { identifyHistory(at: now, wall: wall) }
+            propose(at: now, into: &effects)
+            forward(into: &effects)
+            startReadRound(at: now, into: &effects)
+        } else {
+            proposeLevel(at: now, wall: wall, into: &effects)
+        }
         flushRaft(at: now, into: &effects)
         if defersApply() { return }
         applyCommitted(at: now, into: &effects)
@@ -335,7 +342,7 @@ public struct Replica: Sendable {
         }
         scheduleTimerCheck(at: now, wall: wall)
         scheduleFreeing(at: now, wall: wall)
-        recordFreshness(at: now)
+        if isServing { recordFreshness(at: now) }
         if raft.role == .leader {
             cache.trimApplied(to: limits.entryCacheBytes, applied: keyspace.appliedIndex)
         } else {

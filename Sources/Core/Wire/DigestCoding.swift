@@ -41,7 +41,7 @@ extension DigestMessage {
         }
     }
 
-    /// A short summary for the JSON view and for traces.
+    /// A short summary for traces.
     public var summary: String {
         switch self {
         case .request: "request"

@@ -21,11 +21,10 @@ public struct Envelope: Sendable, Equatable {
     public var batch: UInt64
     /// The sender's hybrid logical clock when the batch was sent, if included.
     public var clock: HybridTime?
-    /// The format level (feature version) of the sender's cluster. A node that doesn't support this level
-    /// rejects the batch.
-    public var level = FormatLevel.first
-    /// Identifies the bootstrap or restore that the sender's state descends from. Sent from format level 3
-    /// on.
+    /// The format level of the sender's replica. It is sent as at least ``FormatLevel/oldestServed``, so that
+    /// older nodes reject the batch.
+    public var level: FormatLevel = .oldestServed
+    /// Identifies the bootstrap or restore that the sender's state descends from.
     public var history = HistoryStamp()
     /// The history ID (the cluster's random identity) in the sender's log, if the sender is a leader or
     /// candidate and has not applied that entry yet.
@@ -59,8 +58,6 @@ public enum WireError: Error, Sendable, Equatable, CustomStringConvertible {
     case damaged
     /// The checksum matches, but the contents are invalid.
     case malformed
-    /// JSON that does not describe an envelope.
-    case json(String)
 
     /// A human-readable message.
     public var description: String {
@@ -71,7 +68,6 @@ public enum WireError: Error, Sendable, Equatable, CustomStringConvertible {
                 + "\(Envelope.version(of: .newest))"
         case .damaged: "the checksum of the batch of peer messages does not match"
         case .malformed: "the batch of peer messages is malformed"
-        case .json(let reason): reason
         }
     }
 }
@@ -79,6 +75,9 @@ public enum WireError: Error, Sendable, Equatable, CustomStringConvertible {
 extension Envelope {
     /// Returns the wire protocol version for a format level. Format level 1 uses wire version 2.
     static func version(of level: FormatLevel) -> UInt16 { level.rawValue + 1 }
+    /// Release 0.5.0 sends the lower versions while one of its replicas is new, or replays an old log.
+    private static let minVersion: UInt16 = 2
+    private static let minVersionWithHistory: UInt16 = 4
     /// The media type of the binary encoding.
     public static let mediaType = "application/x-parley-frames"
     /// Room for the fields before the messages.
@@ -92,7 +91,7 @@ extension Envelope {
         var writer = ByteWriter(capacity: size)
         writer.write(atMost: Self.headerBytes) {
             $0.fixed(Self.magic)
-            $0.fixed(Self.version(of: level))
+            $0.fixed(Self.version(of: max(level, .oldestServed)))
             $0.fixed(cluster.rawValue)
             $0.varint(group.rawValue)
             $0.varint(from.rawValue)
@@ -102,10 +101,8 @@ extension Envelope {
             $0.byte(clock == nil ? 0 : 1)
         }
         clock?.encode(into: &writer)
-        if level >= .historyIdentity {
-            history.encode(into: &writer)
-            writer.varint(unappliedHistoryID?.rawValue ?? 0)
-        }
+        history.encode(into: &writer)
+        writer.varint(unappliedHistoryID?.rawValue ?? 0)
         writer.varint(UInt64(messages.count))
         for message in messages { message.encode(into: &writer) }
         writer.fixed(CRC32C.checksum(writer.bytes))
@@ -119,7 +116,7 @@ extension Envelope {
         var trailer = ByteReader(bytes[(bytes.count - 4)...])
         guard (try? reader.fixed(UInt32.self)) == Self.magic else { throw .notAnEnvelope }
         let version = (try? reader.fixed(UInt16.self)) ?? 0
-        guard (Self.version(of: .first)...Self.version(of: .newest)).contains(version) else {
+        guard (Self.minVersion...Self.version(of: .newest)).contains(version) else {
             throw .unknownVersion(version)
         }
         level = FormatLevel(version - 1)
@@ -138,7 +135,7 @@ extension Envelope {
             case 1: clock = try HybridTime(from: &reader)
             default: throw .malformed
             }
-            if level >= .historyIdentity {
+            if version >= Self.minVersionWithHistory {
                 history = try HistoryStamp(reading: &reader)
                 let unapplied = try reader.varint()
                 unappliedHistoryID = unapplied == 0 ? nil : HistoryID(unapplied)

@@ -15,14 +15,10 @@ final class PortBinding {
     private(set) var admission: AdmissionControl?
     private var replica: ReplicaAdapter?
     private let context: PortContext
-    private let apiName: String
-    private let minLevel: FormatLevel
     private var reviewed: (version: UInt64, count: Int) = (0, 0)
 
-    init(_ socket: APISocket, apiName: String, minLevel: FormatLevel, in context: PortContext) {
+    init(_ socket: APISocket, in context: PortContext) {
         self.context = context
-        self.apiName = apiName
-        self.minLevel = minLevel
         context.shared.limiter.add(socket.meter)
     }
 
@@ -70,11 +66,7 @@ final class PortBinding {
         }
         if replica.core.isRemoved { return .permanent(.unavailable(replica.policy.removalDetail)) }
         guard exposure != .nothing else { return nil }
-        guard replica.namespace?.isReady ?? true else { return .temporary(.notCaughtUp(nil)) }
-        guard replica.core.keyspace.agreedLevel < minLevel else { return nil }
-        guard replica.handle.admission.knowsAuthState else { return .temporary(.notCaughtUp(nil)) }
-        return .temporary(
-            .unavailable("the \(apiName) API needs format level \(minLevel): upgrade all nodes"))
+        return replica.namespace?.isReady ?? true ? nil : .temporary(.notCaughtUp(nil))
     }
 
     /// Returns whether permissions have changed, or a token has expired, since the last call.

@@ -31,6 +31,8 @@ package struct ClusterView: Sendable, Equatable {
     package var members: [Member]
     /// Whether the node is in service and in contact with a leader, so that `members` is up to date.
     package var isCurrent: Bool
+    /// Whether the node has a level that excludes older nodes. Release 0.5.0 omits it.
+    package var isServing: Bool = false
     /// The peer URL of the leader, if another node leads.
     package var leaderURL: String?
     package var appliedIndex = LogIndex.zero
@@ -58,6 +60,7 @@ extension ClusterView {
         json.field("cluster", cluster.description)
         json.field("cluster_name", clusterName)
         json.field("current", isCurrent)
+        if isServing { json.field("serving", true) }
         if let leaderURL { json.field("leader_url", leaderURL) }
         json.field("applied_index", appliedIndex.description)
         json.field("checkpoint_index", checkpointIndex.description)
@@ -93,6 +96,7 @@ extension ClusterView {
         appliedIndex = LogIndex(applied)
         checkpointIndex = LogIndex(index)
         checkpointTerm = Term(term)
+        isServing = json["serving"] == .bool(true)
         leaderURL = json["leader_url"]?.string
         for member in members {
             guard let id = number(member["id"]), let name = member["name"]?.string,

@@ -104,7 +104,7 @@ package final class Discovery: Sendable {
         var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         var received: [Void] = []
         // Wait a second before probing. If the peers still know this node under its initial ID, they confirm
-        // that within the second, which ends the search. Peers of an earlier release can't be probed.
+        // that within the second, which ends the search.
         stop.wait(until: Clock.now() + .seconds(1), into: &received)
         while received.isEmpty {
             let plan = planner.plan(callers: recentCallers) { url in

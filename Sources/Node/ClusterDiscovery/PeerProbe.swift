@@ -79,6 +79,11 @@ package struct PeerProbe: ~Copyable {
         }
     }
 
+    /// Returns nil if there is no response.
+    mutating func get(_ path: String, at url: String) -> CurlResponse? {
+        try? client.perform(shortCall(url + path))
+    }
+
     mutating func announceReturn(of identity: String, at ownURL: String, to url: String) -> (Int, [UInt8]) {
         var call: CurlRequest = viewCall(url, query: "?\(ClusterView.returnParameter)=\(identity)")
         call.headers.append(("Parley-Peer-URL", ownURL))
@@ -140,7 +145,11 @@ package struct PeerProbe: ~Copyable {
     }
 
     private func viewCall(_ url: String, query: String) -> CurlRequest {
-        var call: CurlRequest = call(url + ClusterView.path + query)
+        shortCall(url + ClusterView.path + query)
+    }
+
+    private func shortCall(_ url: String) -> CurlRequest {
+        var call: CurlRequest = call(url)
         call.connectTimeout = .seconds(1)
         call.timeout = .seconds(2)
         call.responseLimit = 1 << 20

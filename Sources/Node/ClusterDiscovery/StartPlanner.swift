@@ -21,7 +21,7 @@ enum ProbeResult: Sendable, Equatable {
     case view(ClusterView)
     /// The probe reached this very process, so the URL is an alias of its own address.
     case ownProcess
-    /// The response was not a `ClusterView`, for example because it came from an earlier release.
+    /// The response was not a `ClusterView`.
     case unsupported
     /// The peer requires credentials, and has no member with this node's name.
     case notMember
@@ -105,7 +105,7 @@ package struct StartPlanner: Sendable {
         case .notMember: return nil
         case .sameName: return isRelevant ? .wait("is another node that has this node's name") : nil
         case .unsupported:
-            return isRelevant ? .wait("counts this node as a member, but runs an earlier release") : nil
+            return isRelevant ? .wait("does not describe its cluster") : nil
         case .view(let view):
             guard isSameCluster(view, at: seed) else { return nil }
             guard view.isCurrent else { return .wait("has no leader") }

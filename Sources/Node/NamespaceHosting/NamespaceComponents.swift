@@ -29,7 +29,7 @@ package final class NamespaceComponents {
     package init(_ components: RootComponents) {
         let replica: ReplicaComponents = components.replica
         root = RootReplica(components)
-        host = NamespaceHost(root: root, peerSlots: components.peerSlots)
+        host = NamespaceHost(root: root)
         health = MemberHealth(root: root, host: host)
         hostFailures = HostFailureMonitor(root: root, host: host)
         relay = RelayService(root: root, host: host, health: health)

@@ -40,7 +40,6 @@ package final class NamespaceHost: EnvironmentAccess {
     let environment: NodeEnvironment
     package let finalBackups: FinalBackupQueue
     private let root: RootReplica
-    private let peerSlots: PeerSlots
     let loops: ReplicaLoops
     let gateway: RootGateway
     private let admission: ReplicaAdmission
@@ -78,10 +77,9 @@ package final class NamespaceHost: EnvironmentAccess {
     /// Called with the locks of a closed replica whose group is no longer in the catalogue.
     var onGroupEnded: (Namespace, ReplicaLocks) -> Void = { _, _ in }
 
-    init(root: RootReplica, peerSlots: PeerSlots) {
+    init(root: RootReplica) {
         environment = root.environment
         self.root = root
-        self.peerSlots = peerSlots
         loops = ReplicaLoops(root: root)
         gateway = RootGateway(root: root, loops: loops)
         finalBackups = FinalBackupQueue(environment: root.environment)
@@ -290,8 +288,6 @@ package final class NamespaceHost: EnvironmentAccess {
             root.invalidateSnapshot()
         }
         admission.limitClients(beside: replicaCount)
-        peerSlots.setNamespaceLinks(
-            root.level >= .peerChannels ? 0 : loops.all.reduce(0) { $0 + $1.namespace.replicas.count - 1 })
     }
 
     private var replicaCount: Int { loops.all.count + loops.closing.count + loader.count }
@@ -421,7 +417,7 @@ package final class NamespaceHost: EnvironmentAccess {
             let isSeeded: Bool = namespace.isSeeded(on: directory.replica)
             guard !isSeeded || mayLoadSeed(of: namespace) else { continue }
             // An old catalogue could say that a group without a directory has yet to bootstrap.
-            guard
+            guard root.core.isServing,
                 isSeeded
                     ? loader.hasRoom && hasReleasedPredecessors(of: namespace)
                     : directories.isInitialized(directory) || root.core.currentAsOf != nil

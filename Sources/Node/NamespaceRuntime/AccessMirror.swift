@@ -71,10 +71,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     var hasResults: Bool { !replies.isEmpty }
 
     /// A quiescent group has no client, so it updates its copy when the next request wakes it.
-    private var canPropose: Bool {
-        core.leaderHint != nil && !core.raft.isQuiescent
-            && core.keyspace.agreedLevel >= (root.snapshot.level >= .rootLogins ? .rootLogins : .namespaces)
-    }
+    private var canPropose: Bool { core.leaderHint != nil && !core.raft.isQuiescent }
 
     private var deadline: Instant {
         if !hasResults, waiting.isEmpty, isCurrent { return .never }
@@ -118,8 +115,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
         var time = next.flatMap { $0.copy == copy.version ? $0.time : nil }
         time = time ?? (isLeader ? now : now + Self.followerDelay)
         if let due = time, due <= now {
-            let action = MirrorAccess(
-                from: root.snapshot.access, to: copy, in: namespace, level: root.snapshot.level)
+            let action = MirrorAccess(from: root.snapshot.access, to: copy, in: namespace)
             submitter.submitInternal(.act(AnyAction(action)))
             time = now + Self.retryInterval
         }

@@ -33,8 +33,7 @@ final class PlacementFollower: LoopComponent {
         switch step {
         case .adopt:
             let action = SetReplicas(namespace, at: wall) { root.snapshot.memberList.member($0)?.url ?? "" }
-            guard namespace.restored.lockDelay != LockDelay(), core.keyspace.agreedLevel >= .safeRestore
-            else {
+            guard namespace.restored.lockDelay != LockDelay() else {
                 return submitter.submitInternal(.act(AnyAction(action)))
             }
             var delaying: DelayLocks = DelayLocks()

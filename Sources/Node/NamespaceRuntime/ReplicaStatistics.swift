@@ -57,7 +57,7 @@ package struct ReplicaStatistics: Sendable {
         memoryBytes = core.node.replica.memoryUsage.total
         storedBytes = core.keyspace.storedBytes
         isLeader = core.isLeader
-        mayLimitSize = core.isReady && core.keyspace.agreedLevel >= .namespaceLimits
+        mayLimitSize = core.isReady
         abstains = core.raft.abstains
         sizeLimit = core.keyspace.sizeLimit
         rejectedGrowth = core.keyspace.rejectedGrowth
@@ -87,7 +87,7 @@ package struct ReplicaStatistics: Sendable {
         if sampledAt - startedAt > Self.leaderTimeout * 2 { missingVote = core.missingVote }
         if isLeaderless { unreachableReplicas = replica.handle.quorum.unreachableMembers }
         hasEtcdURL = core.keyspace.etcdURL(of: replica.directory.replica) != nil
-        if core.isReady, core.keyspace.agreedLevel >= .hostLiveness, core.keyspace.dependsOnHosts {
+        if core.isReady, core.keyspace.dependsOnHosts {
             failedHosts = core.keyspace.failedHosts
         }
         keyCount = core.keyspace.count

@@ -38,6 +38,9 @@ public func runNode(
     var discovery: Discovery = try Discovery(configuration, keyring, admit: admit, report: report)
     // Read once, because files that a running node has rejected must not end it at a restart.
     let secrets: TLSCredentials? = try configuration.tls.map(readSecrets)
+    try withStartError {
+        try OlderPeers.refuse(at: possiblyOlderPeers(configuration, seeds: discovery.seedURLs), configuration)
+    }
     var isRestart = false
     while true {
         switch try start(configuration, discovery, secrets, isRestart: isRestart, report) {

@@ -1,4 +1,5 @@
 import Consensus
+import DiskIO
 import NodeCore
 import NodeSettings
 import NodeStorage
@@ -12,6 +13,26 @@ import WAL
 struct OpenedDirectory<D: Disk>: ~Copyable {
     var restored: Restored<D>
     let memberList: MemberList
+}
+
+/// Returns the URLs of the other voters, unless the data directory has a level that excludes older nodes.
+/// Writes nothing, so that an older release can still use the directory. Opening it later reports any error.
+func possiblyOlderPeers(_ configuration: NodeConfiguration, seeds: [String]) -> [String] {
+    let disk: ReadOnlyDisk = ReadOnlyDisk()
+    func recordedLevel() throws -> FormatLevel? {
+        let directory: DataDirectory<ReadOnlyDisk> = try DataDirectory(
+            disk: disk, path: configuration.dataDirectory)
+        return directory.identity == nil ? nil : directory.level
+    }
+    func otherVoters() throws -> [String] {
+        let opened: OpenedDirectory<ReadOnlyDisk> = try openDataDirectory(
+            configuration, disk: disk, seed: 0, now: Clock.now())
+        guard !opened.restored.replica.isServing else { return [] }
+        let voters: [NodeID] = opened.restored.replica.raft.configuration.voters
+        return opened.memberList.peers.filter { voters.contains($0.id) }.map(\.url)
+    }
+    guard let level = try? recordedLevel() else { return seeds }
+    return OlderPeers.includes(level) ? (try? otherVoters()) ?? seeds : []
 }
 
 /// Opens the configured data directory. The configured members apply only to the first start; afterwards the

@@ -20,8 +20,7 @@ package final class MainLoopServices {
         _ configuration: NodeConfiguration, memberList: MemberList, socket: consuming UDPSocket,
         processID: UInt64, hasAuditFile: Bool
     ) {
-        datagrams = DatagramTransport(
-            socket: socket, memberList: memberList, keys: configuration.clusterKeys, processID: processID)
+        datagrams = DatagramTransport(socket: socket, memberList: memberList, processID: processID)
         inboxes = Inboxes(
             localName: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
         auditTrail = AuditTrail(process: processID, hasFile: hasAuditFile)

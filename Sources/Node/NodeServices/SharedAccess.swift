@@ -7,7 +7,7 @@ package final class SharedAccess: Sendable {
     private let latest: Mutex<Access?> = Mutex(nil)
     private let used: Mutex<Set<String>> = Mutex([])
 
-    /// Nil below level 5, where namespaces copy everything.
+    /// Nil until the root replica has published its state.
     package var root: Access? {
         get { latest.withLock { $0 } }
         set { latest.withLock { $0 = newValue } }

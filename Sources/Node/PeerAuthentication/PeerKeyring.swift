@@ -110,8 +110,7 @@ package final class PeerKeyring: Sendable {
     package var version: Int { changes.load(ordering: .acquiring) }
     package var keys: [SharedKey] { state.withLock { $0.keys } }
     package var secret: PeerSecret? { state.withLock { $0.secret } }
-    /// Whether peers must present the peer secret: as far as this node knows, user authentication is enabled
-    /// and the cluster supports peer secrets.
+    /// Whether peers must present the peer secret: as far as this node knows, user authentication is enabled.
     package var isRequired: Bool { state.withLock { $0.isRequired } }
     /// Whether this node rejects peers that lack the peer secret. An out-of-date node that has a secret also
     /// does so, because authentication may have been enabled without its knowledge.

@@ -51,7 +51,7 @@ package struct SecretClient: ~Copyable {
     /// Sends the secret to a member. Failures are ignored, because the member will ask again.
     mutating func deliver(_ secret: PeerSecret, to url: String) {
         let file: PeerSecretFile = PeerSecretFile(secret: secret, isRequired: keyring.isRequired)
-        // Earlier releases read only a bare secret.
+        // The recipient of a first secret has its metadata from the offer.
         _ = try? perform("PUT", url, secret.predecessors.isEmpty ? secret.text.bytes : file.encode())
     }
 

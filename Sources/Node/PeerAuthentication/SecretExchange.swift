@@ -5,6 +5,8 @@ import Primitives
 
 /// The thread that makes the nodes converge on one ``PeerSecret`` and saves it in the data directory.
 package struct SecretExchange: ~Copyable {
+    fileprivate static let secretFileName: String = "peer-secret"
+
     private let keyring: PeerKeyring
     private let stops: Mailbox<Void>
     private let thread: OwnedThread
@@ -14,7 +16,7 @@ package struct SecretExchange: ~Copyable {
         _ keyring: PeerKeyring, _ configuration: NodeConfiguration, _ files: ClientFiles,
         _ report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(SystemError) {
-        let secretFile: CredentialFile = CredentialFile("peer-secret", in: configuration.dataDirectory)
+        let secretFile: CredentialFile = CredentialFile(Self.secretFileName, in: configuration.dataDirectory)
         let keyFile: CredentialFile = CredentialFile("member-key", in: configuration.dataDirectory)
         if let saved = PeerSecretFile(decoding: secretFile.contents), keyring.secret == nil {
             keyring.restore(saved)
@@ -32,6 +34,14 @@ package struct SecretExchange: ~Copyable {
         _ = stops.post(())
         _ = keyring.wakeups.post(())
         thread.join()
+    }
+}
+
+extension PeerKeyring {
+    /// Adopts the saved secret, for requests before the node runs.
+    package func readSecret(in directory: String) {
+        let file: CredentialFile = CredentialFile(SecretExchange.secretFileName, in: directory)
+        if let saved = PeerSecretFile(decoding: file.contents) { restore(saved) }
     }
 }
 

@@ -13,7 +13,6 @@ package final class RootComponents: EnvironmentAccess {
     package let replica: ReplicaComponents
     package let passwords: PasswordVerifier
     package let locator: NodeLocator
-    package let peerSlots: PeerSlots
     package let discovery: DiscoveryHandler
     package let readmission: ReadmissionRequester
     package let collector: DiagnosticsCollector
@@ -35,7 +34,7 @@ package final class RootComponents: EnvironmentAccess {
         environment = core.environment
         self.process = process
         peerAuth = PeerAuthenticator(services: services, formatLevels: network.formatLevels)
-        peerSlots = PeerSlots(environment: environment, http: process.http)
+        let peerSlots: PeerSlots = PeerSlots(environment: environment, http: process.http)
         locator = NodeLocator(
             services: services, slots: peerSlots, peerAuth: peerAuth, resolver: process.resolver)
         replica = ReplicaComponents(

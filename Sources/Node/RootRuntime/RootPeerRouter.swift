@@ -47,8 +47,7 @@ package final class RootPeerRouter: PeerDelegate {
                 responder.rejectPeer(handle, .overloaded, "it can't store this part of a request")
             }
         case (.get, ClusterView.path): discovery.describeCluster(request, on: handle)
-        case (.get, ChannelUpgrade.path) where environment.configuration.maxFormatLevel >= .peerChannels:
-            openChannel(request, on: handle)
+        case (.get, ChannelUpgrade.path): openChannel(request, on: handle)
         default: return next?.route(request, on: handle) == true
         }
         return true

@@ -17,7 +17,7 @@ package protocol AdmissionHost: AnyObject {
     var access: AccessSummary { get }
     /// A copy of the users, roles, tokens and limits, which costs more than ``access``.
     var accessState: Access { get }
-    /// In a namespace from level 5, the state of the node's root replica, which has all logins and users.
+    /// In a namespace, the state of the node's root replica, which has all logins and users.
     var rootAccess: Access? { get }
     /// A copy of the whole state. It is read only for a call that is over a limit.
     var keyspace: Keyspace { get }

@@ -11,10 +11,9 @@ import Testing
 @Suite struct ClusterMetricsEndpointTests {
     @Test(arguments: [
         (200, #"{"times_ms":[7]}"#, #""history":{"times_ms":[7]}"#),
-        (404, "peers use POST /peer/messages", #""missing":"unsupported""#),
         (200, "<html>", #""missing":"unreachable"},"#),
     ])
-    func `clients share one query, which outlasts old and silent peers`(
+    func `clients share one query, which outlasts silent peers`(
         _ status: Int, _ body: String, _ expected: String
     ) throws {
         let harness = try ComponentHarness(members: 3)

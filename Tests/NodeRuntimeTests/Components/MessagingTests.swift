@@ -26,7 +26,8 @@ import Wire
             services: harness.services, directory: directory, snapshotRecorder: recorder)
         reader = InboxReader(
             services: harness.services, directory: directory, snapshotRecorder: recorder, receiver: receiver)
-        let peerSender = PeerSender(services: harness.services, injector: nil)
+        let peerSender = PeerSender(
+            services: harness.services, injector: nil, validator: PeerValidator(services: harness.services))
         sender = MessageSender(
             services: harness.services, peerSender: peerSender,
             longPolls: LongPollManager(services: harness.services), directory: directory)
@@ -106,15 +107,12 @@ import Wire
         #expect(reader.depth(of: "n1") == 1)
     }
 
-    @Test(arguments: [4, 5] as [UInt16])
-    func `an atomic broadcast has timestamps if the format level allows them`(number: UInt16) throws {
+    @Test func `an atomic broadcast has timestamps`() throws {
         let (request, _) = try harness.request(.post, "/broadcast?abstraction=atomic", body: "x")
         guard case .write(let plan) = request.plan, plan.needsSendContext else { throw UnexpectedPlan() }
-        let level = FormatLevel(number)
-        let operation = sender.stamped(plan).operation(at: harness.core.keyspace.revision, level: level)
+        let operation = sender.stamped(plan).operation(at: harness.core.keyspace.revision)
         guard case .coordinate(.announce(let announcement)) = operation else { throw UnexpectedPlan() }
-        #expect((LoggedContext(announcement.context).stamp.lamport != nil) == (number == 5))
-        #expect(operation.minLevel == (number == 5 ? level : .first))
+        #expect(LoggedContext(announcement.context).stamp.lamport != nil)
     }
 
     @Test func `only messages for local inboxes are stored`() {

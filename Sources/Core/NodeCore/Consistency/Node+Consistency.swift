@@ -60,12 +60,6 @@ public struct ConsistencyState: Sendable {
 }
 
 extension Node {
-    /// Whether the cluster's agreed format level (feature version) supports comparing the replicas' state
-    /// hashes.
-    public var canCompareStates: Bool {
-        replica.keyspace.agreedLevel >= .stateDigests
-    }
-
     /// Requests a comparison of the replicas' states and returns the current round. The first result with a
     /// later round answers the request.
     public mutating func requestComparison() -> DigestRound {
@@ -93,7 +87,7 @@ extension Node {
         if !isLeader || consistency.coordinator.first?.term != replica.raft.term {
             consistency.coordinator = []
         }
-        guard canCompareStates else { return consistency.deadline = now + ConsistencyState.requestInterval }
+        guard replica.isServing else { return consistency.deadline = now + ConsistencyState.requestInterval }
         if isLeader, consistency.coordinator.isEmpty {
             consistency.coordinator = [
                 DigestCoordinator(term: replica.raft.term, minInterval: interval, at: now)

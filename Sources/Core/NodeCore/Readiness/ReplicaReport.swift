@@ -167,8 +167,6 @@ package struct ReplicaReport: FieldCodable, Equatable {
 /// The result of asking a node for its ``ReplicaReport``.
 package enum NodeObservation: Sendable, Equatable {
     case report(ReplicaReport)
-    /// The node responded, but its release has no such report.
-    case unsupported
     /// The node has not responded, but may be running.
     case silent
     case down

@@ -10,8 +10,6 @@ package enum StopCheck {
         package let unavailable: [NodeID]
     }
 
-    /// A node whose release reports no replicas counts as available, so that the check works during an
-    /// upgrade.
     package static func risks(
         ofStopping node: NodeID, groups: [GroupLayout], nodes: [NodeID: NodeObservation]
     ) -> [Risk] {
@@ -20,9 +18,7 @@ package enum StopCheck {
             for voters in [layout.voters, layout.desired] where voters.contains(node) {
                 let others: [NodeID] = voters.filter { $0 != node }
                 let current: [NodeID] = others.filter { other in
-                    guard let replica = nodes[other]?.report?[layout.group] else {
-                        return nodes[other] == .unsupported
-                    }
+                    guard let replica = nodes[other]?.report?[layout.group] else { return false }
                     return [.voting, .learner].contains(replica.state) && !replica.isShortOfSpace
                 }
                 let available: [NodeID] = largestConnectedSet(of: current, nodes)

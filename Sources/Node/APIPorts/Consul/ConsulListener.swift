@@ -38,7 +38,7 @@ final class ConsulListener: EventSource {
         self.socket = socket
         self.api = api
         self.context = context
-        port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, in: context)
+        port = PortBinding(socket, in: context)
         datacenter = context.configuration.consulDatacenter
         proxies = context.configuration.consulProxies
         context.onShortage = { [self] in

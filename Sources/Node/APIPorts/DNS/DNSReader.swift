@@ -84,8 +84,9 @@ final class DNSReader: @unchecked Sendable {
         }
         if replica.admission.knowsAuthState { return port.maxLag.map { lag(of: replica) <= $0 } ?? true }
         // The state on disk has an unknown age, and an incomplete one would deny services that exist.
-        guard port.maxLag == nil, replica.core.missingVote == nil, replica.core.keyspace.appliedIndex > .zero
-        else { return false }
+        guard port.maxLag == nil, replica.core.missingVote == nil, replica.core.isServing else {
+            return false
+        }
         // Unless the public services are listed, they depend on whether authentication is still off.
         let isPublic: Bool = group != nil || port.namesPublicServices || replica.admission.servesData
         if isPublic, replica.core.leaderHint == nil, lag(of: replica) >= staleLag {

@@ -44,7 +44,7 @@ final class EtcdListener: EventSource {
         self.context = context
         self.url = url
         isDefault = socket.settings.namespace == nil
-        port = PortBinding(socket, apiName: "etcd", minLevel: .etcdAPI, in: context)
+        port = PortBinding(socket, in: context)
         logins = EtcdLogins(tokens: tokens, in: context)
         transport = EtcdTransport(
             context.configuration, socket: socket, api: api, clock: context.shared.clock)
@@ -158,7 +158,7 @@ final class EtcdListener: EventSource {
     /// Records the port's URL, and leaves compaction to the clients unless the operator has set limits.
     private func publishSettings(through replica: EtcdReplicaAdapter) {
         let (keyspace, member) = (replica.keyspace, replica.memberList.localID)
-        guard keyspace.agreedLevel >= .etcdAPI, replica.core.leaderHint != nil, !replica.core.isRemoved,
+        guard replica.core.leaderHint != nil, !replica.core.isRemoved,
             keyspace.etcdURL(of: member) != url || !keyspace.hasCustomHistoryBounds
         else { return }
         replica.wake()

@@ -64,7 +64,7 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
     }
 
     func renew(_ ids: [String]) {
-        guard root.core.keyspace.agreedLevel >= .tokenRenewal, root.core.leaderHint != nil else { return }
+        guard root.core.leaderHint != nil else { return }
         var action: RenewTokens = RenewTokens()
         let access: Access = root.core.keyspace.access
         // A token that has reached its user's maximum lifetime would cost an entry for each call.

@@ -43,8 +43,7 @@ final class NodeReporter: EnvironmentAccess {
     /// Needs no deadline, because a node with a leader wakes for its heartbeats. The first report is made in
     /// the turn in which it becomes possible, so that it precedes the first namespace.
     func advance() {
-        guard nextCheck <= now, root.core.keyspace.agreedLevel >= .namespaces,
-            root.core.leaderHint != nil,
+        guard nextCheck <= now, root.core.leaderHint != nil,
             root.core.lagMilliseconds.map({ $0 < Self.maxLagMilliseconds }) == true,
             !root.core.isRemoved, root.core.keyspace.memberList.version > 0
         else { return }
@@ -53,21 +52,19 @@ final class NodeReporter: EnvironmentAccess {
         if let idle, now < idle.until, idle.appliedIndex == appliedIndex, host.loops.isQuiescent { return }
         let stored: NodeReport = root.core.keyspace.placement(of: memberList.localID).report
         if let pending, pending.report != stored, now < pending.retryAt { return }
-        let hasCapacity: Bool = root.core.keyspace.agreedLevel >= .nodeCapacity
         var action: ReportCapacity = ReportCapacity()
         action.base.node = memberList.localID
-        action.base.report = makeReport(withMemory: hasCapacity || !host.catalogue.isEmpty)
+        action.base.report = makeReport()
         action.capacity = measureCapacity()
         let incomplete: Set<GroupID> = incompleteGroups
         let hasNewGroups: Bool = !incomplete.isSubset(of: exchange(&offeredGroups, with: incomplete))
         guard
-            differs(action.base.report, from: stored)
-                || hasCapacity && (hasNewGroups || differsFromStored(action.capacity))
+            differs(action.base.report, from: stored) || hasNewGroups || differsFromStored(action.capacity)
         else {
             idle = (now + Self.idleInterval, appliedIndex)
             return
         }
-        if hasCapacity { root.submit(action) } else { root.submit(action.base) }
+        root.submit(action)
         pending = (action.base.report, now + Self.retryInterval)
         nextCheck = max(nextCheck, now + Self.intervalPerMember * memberList.members.count)
     }
@@ -80,16 +77,14 @@ final class NodeReporter: EnvironmentAccess {
             }.map(\.group))
     }
 
-    private func makeReport(withMemory: Bool) -> NodeReport {
+    private func makeReport() -> NodeReport {
         var report: NodeReport = NodeReport()
         report.zone = configuration.zone
         report.ports = configuration.namespacePorts
         report.replicas = sizes(of: host.loops.all) { $0.memoryBytes }
-        if withMemory {
-            // The last measurement may predate a replica that has just been loaded.
-            report.memoryUsed = max(root.usedMemory(), report.replicas.reduce(0) { $0 + $1.bytes })
-            report.memoryLimit = environment.memoryBudget.limit
-        }
+        // The last measurement may predate a replica that has just been loaded.
+        report.memoryUsed = max(root.usedMemory(), report.replicas.reduce(0) { $0 + $1.bytes })
+        report.memoryLimit = environment.memoryBudget.limit
         return report
     }
 

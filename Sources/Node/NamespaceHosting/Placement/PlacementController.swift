@@ -128,7 +128,7 @@ final class PlacementController: EnvironmentAccess {
 
     private func removeDeadHosts() {
         let settings: PlacementSettings = root.core.keyspace.placementSettings
-        guard root.level >= .fleet, settings.removeAfter > 0, !settings.isPaused else { return }
+        guard settings.removeAfter > 0, !settings.isPaused else { return }
         func nodes(deadFor delay: Instant.TimeAmount) -> [NodeID] {
             // A host that gossip still reaches is slow or cut off from this node, but not dead.
             outages.nodes(downFor: delay, at: now).filter(

@@ -31,7 +31,7 @@ final class HostFailureMonitor: EnvironmentAccess {
         guard nextCheck <= now else { return }
         nextCheck = now + Self.interval
         let leavers: [(name: String, address: String)] = exchange(&root.core.silentLeavers, with: [])
-        guard root.level >= .hostLiveness, !environment.isStopping else { return }
+        guard !environment.isStopping else { return }
         let recorded: [String] = root.core.keyspace.failedHosts
         for (name, address) in leavers where !recorded.contains(name) {
             failures.recordSilentRemoval(of: name, address: address, at: now)

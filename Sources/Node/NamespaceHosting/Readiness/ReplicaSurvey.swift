@@ -182,6 +182,8 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
         else { return record(.down, of: peer, number: nextNumber) }
     }
 
+    func isOlder(_ peer: NodeID) -> Bool { network.validator.isOlder(peer) }
+
     /// Handles a transport report if it belongs to a query, and returns whether it did.
     func handleReport(_ event: PeerReport) -> Bool {
         switch event {
@@ -190,8 +192,7 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
             if network.validator.isHistoryRejected(status, body, by: peer) { excludedPeers.insert(peer) }
             if status == ProblemCode.misdirectedHost.status { root.locator.relocate(peer) }
             let report: ReplicaReport? = status == 200 ? try? ReplicaReport(decoding: body) : nil
-            let failure: NodeObservation = PeerRouter.isUnknownRoute(status, body) ? .unsupported : .down
-            record(report.map { .report($0) } ?? failure, of: peer, number: number)
+            record(report.map { .report($0) } ?? .down, of: peer, number: number)
         case .failed(let peer, let number, let reason, _) where Self.queryNumbers.contains(number):
             if reason.contains(Self.certificateError) { excludedPeers.insert(peer) }
             root.locator.relocate(peer)

@@ -74,7 +74,7 @@ final class StartupMonitor: EnvironmentAccess {
         if uptime >= Self.maxGraceDelay || root.freshness.isUsable && !root.freshness.isConfirmed {
             root.servesClients = true
         }
-        guard !environment.isStopping, root.core.outOfService == nil else { return }
+        guard !environment.isStopping, root.core.outOfService == nil, root.core.isServing else { return }
         let hosted: [GroupID] = survey.namespaces(on: memberList.localID).map(\.group)
         guard !root.core.isRemoved else { return root.freshness.recordRemoval(hosted: hosted) }
         let groups: [GroupLayout] = survey.layouts(including: memberList.localID)
@@ -100,8 +100,7 @@ final class StartupMonitor: EnvironmentAccess {
     }
 
     private var awaitsFirstReport: Bool {
-        root.core.keyspace.agreedLevel >= .nodeCapacity
-            && root.core.keyspace.memberList.version > 0
+        root.core.keyspace.memberList.version > 0
             && root.core.keyspace.capacity(of: memberList.localID) == nil
     }
 
@@ -131,8 +130,8 @@ final class StartupMonitor: EnvironmentAccess {
             let mayBeRunning: Bool =
                 !survey.excludedPeers.contains(peer) && (isResolving || !unreachable.contains(peer))
             nodes[peer] = last == .down && mayBeRunning ? .silent : last
-            // Followers of the first release send each other no requests.
-            if last == .unsupported, root.level == .first { callers.insert(peer) }
+            // Its requests will never succeed.
+            if survey.isOlder(peer) { nodes[peer] = .down }
         }
         return nodes
     }

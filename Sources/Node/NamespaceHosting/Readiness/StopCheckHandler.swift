@@ -65,7 +65,7 @@ final class StopCheckHandler: EnvironmentAccess {
                 .init(
                     name: risk.name, quorum: risk.quorum, available: risk.available.map(name(of:)),
                     unavailable: risk.unavailable.map(name(of:)))
-            }, unverified: nodes.filter { $0.value == .unsupported }.keys.sorted().map(name(of:)))
+            })
         let responder: Responder = root.responder
         responder.send(
             request.handle,

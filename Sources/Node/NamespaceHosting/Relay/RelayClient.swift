@@ -67,9 +67,7 @@ final class RelayClient: EnvironmentAccess {
         let free = DescriptorBudget.relayConnections(
             descriptors: descriptorLimit, inbound: root.transport.openConnections,
             replicas: host.loops.all.count)
-        let limit: Int =
-            root.level < .peerChannels || peers.transferCount >= Self.minTransfers
-            ? min(maxTransfers, free) : maxCalls
+        let limit: Int = peers.transferCount >= Self.minTransfers ? min(maxTransfers, free) : maxCalls
         return shares.hasRoom(for: owner, isLongLived: isLongLived, limit: limit)
             || !isLongLived && calls.count < limit && isLeaseTraffic()
     }

@@ -62,8 +62,7 @@ struct NamespaceResponder {
     ) {
         // A CORS preflight request has no credentials.
         if pending.request.method == .options { return admits(pending) ? proceed(pending.request) : () }
-        // A replica of an earlier release would serve every request whose limit is left to it.
-        admit(pending, .relaying(defersRenewals: root.level >= .outageGrace), then: proceed)
+        admit(pending, .relaying(defersRenewals: true), then: proceed)
     }
 
     /// Calls `proceed` if the root replica admits the request, and rejects it otherwise.

@@ -112,6 +112,9 @@ final class NamespaceRouter: EnvironmentAccess {
                 || gate.rejection(of: request, from: http.connectionInfo(of: handle)) == nil
                     && gate.admitsRelay(request, from: http.connectionInfo(of: handle))
         else { return root.responder.rejectUnprovenPeer(on: handle) }
+        if let level = request.peerLevel, OlderPeers.includes(level) {
+            return root.responder.rejectPeer(handle, .upgradeUnfinished, OlderPeers.upgradeStep)
+        }
         guard request.method == .post, let message = try? RelayMessage(decoding: request.body) else {
             return root.responder.rejectPeer(
                 handle, .badRequest, "the body is not a relayed request")
@@ -120,7 +123,7 @@ final class NamespaceRouter: EnvironmentAccess {
             return root.responder.rejectPeer(
                 handle, .misdirectedHost, "the request is for another node")
         }
-        http.recordRelayMessage(message.id, level: root.core.keyspace.agreedLevel)
+        http.recordRelayMessage(message.id)
         guard let content = message.content else {
             http.closeRelayed(message.id, clientClosed: !message.isMonitored)
             guard message.isMonitored, message.id.number == RelayMessage.heartbeatNumber else {

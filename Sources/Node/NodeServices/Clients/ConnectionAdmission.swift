@@ -6,7 +6,7 @@ package import HTTPServer
 package import NodeSettings
 package import PeerAuthentication
 import Platform
-package import Primitives
+import Primitives
 import Store
 import Synchronization
 import TLS
@@ -27,8 +27,6 @@ package final class ConnectionAdmission: Sendable {
     private let isAuthEnabled = Atomic<Bool>(false)
     private let knowsAuthState: Atomic<Bool> = Atomic(false)
     private let isAuthPending: Atomic<Bool>
-    /// Whether every peer must prove that it has the cluster key. Earlier releases send no such proof.
-    private let requiresKeyProof = Atomic<Bool>(true)
     private let allowsInsecure, isExposed: Bool
     /// The requests that were rejected before their bodies were read, kept until the audit recorder collects
     /// them.
@@ -72,24 +70,11 @@ package final class ConnectionAdmission: Sendable {
         return host.hasPrefix("127.") || host == "localhost" || host == "::1"
     }
 
-    /// Sets whether peers must prove that they have the cluster key. Old releases (format level 1) cannot.
-    package func requireKey(_ isRequired: Bool) { requiresKeyProof.store(isRequired, ordering: .relaxed) }
-
     /// Whether the cluster key is the only way for a peer to be admitted.
-    package var requiresClusterKey: Bool {
-        hasKeys && !identifiesPeers && !allowsInsecure
-            && (usesTLS || requiresKeyProof.load(ordering: .relaxed))
-    }
+    package var requiresClusterKey: Bool { hasKeys && !identifiesPeers && !allowsInsecure }
 
     /// Whether the peer secret is enough to be admitted as a node.
     package var acceptsSecret: Bool { allowsInsecure || !hasKeys && !identifiesPeers }
-
-    /// The warning for the removal of a member while older nodes could not follow a change of the secret.
-    package func removalWarning(at level: FormatLevel) -> String? {
-        guard acceptsSecret, keyring.isRequired, level < .secretRotation else { return nil }
-        return "a removed member keeps full access through the peer secret, until the cluster reaches format "
-            + "level \(FormatLevel.secretRotation)"
-    }
 
     /// Whether the node has `--root-password-file`, and has yet to confirm that authentication is enabled.
     package var awaitsAuthentication: Bool { isAuthPending.load(ordering: .acquiring) }
@@ -157,11 +142,7 @@ package final class ConnectionAdmission: Sendable {
 
     private func admitsPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
         if isProvenPeer(request, from: connectionInfo) { return true }
-        // A peer without proof of its credentials may run an old release. Those releases have no TLS, so
-        // admit it only if TLS is off and proof is not required yet.
-        if hasKeys || identifiesPeers, !allowsInsecure {
-            return !usesTLS && !requiresKeyProof.load(ordering: .relaxed)
-        }
+        guard acceptsSecret else { return false }
         guard keyring.isEnforced else { return true }
         // Two routes are open to unauthenticated peers: the peer secret route reveals nothing to its caller,
         // and the cluster view route checks the caller's token itself.
@@ -202,8 +183,7 @@ package final class ConnectionAdmission: Sendable {
         return allowsInsecure && hasSecret
     }
 
-    /// Whether a peer may relay requests. Releases without peer credentials have no namespaces, so no
-    /// exception is made for them.
+    /// Whether a peer may relay requests. The routes that are open to any peer give no such right.
     package func admitsRelay(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
         isProvenPeer(request, from: connectionInfo) || allowsInsecure && !keyring.isEnforced
     }
@@ -233,10 +213,6 @@ package final class ConnectionAdmission: Sendable {
         if !requiresClientCertificate, !requiresUsers {
             securityWarnings.append(
                 "any client that reaches \(listen) can read and change everything: see /help/security")
-        } else if !identifiesPeers, !hasKeys, !keyring.isRequired, !awaitsAuthentication {
-            securityWarnings.append(
-                "any client that reaches \(listen) can act as a node until the cluster is at format "
-                    + "level 3: --cluster-key-file prevents that")
         }
         return securityWarnings
     }

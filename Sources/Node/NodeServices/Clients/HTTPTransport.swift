@@ -211,12 +211,8 @@ package final class HTTPTransport {
 
     package func setOrigin(_ origin: RelayOrigin) { origins.insert(origin) }
 
-    /// Records that a relaying node is running. Below `level` 4, it may be one that sends no heartbeats.
-    package func recordRelayMessage(_ id: RelayMessage.ID, level: FormatLevel) {
-        guard
-            level >= .outageGrace || id.number == RelayMessage.heartbeatNumber
-                || heartbeats.expects(id.process)
-        else { return }
+    /// Records that a relaying node is running.
+    package func recordRelayMessage(_ id: RelayMessage.ID) {
         heartbeats.record(id.process, at: now) { origins.processes }
     }
 

@@ -59,8 +59,6 @@ package final class RelayOrigin: Sendable {
 package final class RelayHeartbeats: Sendable {
     private let lastHeard: Mutex<[UInt64: Instant]> = Mutex([:])
 
-    func expects(_ process: UInt64) -> Bool { lastHeard.withLock { $0[process] != nil } }
-
     /// A new process makes it forget those that are not `known`.
     func record(_ process: UInt64, at now: Instant, known: () -> Set<UInt64>) {
         guard lastHeard.withLock({ $0.updateValue(now, forKey: process) }) == nil else { return }

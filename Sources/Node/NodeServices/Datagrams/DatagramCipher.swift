@@ -1,6 +1,6 @@
 import Cryptography
 import Links
-package import Primitives
+import Primitives
 
 /// Encrypts and authenticates datagrams. The layout is in the documentation of `Links`.
 ///
@@ -103,10 +103,8 @@ struct DatagramCipher: ~Copyable {
 package struct DatagramPolicy: Equatable {
     /// See ``DatagramCipher/keys``.
     package var keys: [[UInt8]]
-    /// Whether all datagrams are encrypted, except those to ``plaintextPeers``.
+    /// Whether all datagrams are encrypted.
     package var encrypts: Bool
-    /// The peers that can't decrypt because they are below format level 3.
-    package var plaintextPeers: Set<NodeID> = []
     /// Whether unencrypted datagrams are accepted.
     package var acceptsPlaintext: Bool
     /// Whether some peers may have a cluster key and others none.

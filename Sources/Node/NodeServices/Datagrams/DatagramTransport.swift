@@ -3,7 +3,7 @@
 package import Clocks
 import FaultInjection
 package import Gossip
-package import Links
+import Links
 package import NodeSettings
 package import Platform
 package import Primitives
@@ -51,7 +51,7 @@ package final class DatagramTransport {
     private var seal: DatagramCodec
     private var cipher: DatagramCipher
     /// The encryption policy. No datagram is sent or accepted until the node loop has set the policy.
-    package private(set) var policy = DatagramPolicy(encrypts: true, acceptsPlaintext: false)
+    private var policy = DatagramPolicy(encrypts: true, acceptsPlaintext: false)
     private var hasNoPeers: Bool
     private var addresses: [NodeID: SocketAddress] = [:]
     private var buffer = [UInt8](repeating: 0, count: DatagramCodec.maxDatagramBytes + 1)
@@ -118,10 +118,10 @@ package final class DatagramTransport {
         events.updatePeers(peers, nameOf: memberList.name(of:))
     }
 
-    /// Sets the keys and the encryption policy. `keys` authenticate the datagrams that `policy` leaves
-    /// unencrypted.
-    package func setKeys(_ keys: [SharedKey], _ policy: DatagramPolicy) {
-        (seal.keys, cipher.keys, self.policy) = (keys, policy.keys, policy)
+    /// Sets the keys and the encryption policy.
+    package func setPolicy(_ policy: DatagramPolicy) {
+        self.policy = policy
+        cipher.keys = policy.keys
         cipher.followsPeers = policy.isMigrating
     }
 
@@ -151,10 +151,6 @@ package final class DatagramTransport {
 
     private func open(_ bytes: ArraySlice<UInt8>) throws(DatagramRejection) -> Datagram {
         if bytes.first == DatagramCipher.version { return try cipher.open(bytes, from: seal.known) }
-        var seal = seal
-        // While the cluster migrates to keys, also accept datagrams from senders without a key. Their second
-        // byte is zero.
-        if policy.isMigrating, bytes.dropFirst().first == 0 { seal.keys = [] }
         let datagram = try seal.open(bytes)
         guard policy.acceptsPlaintext else { throw .unsealed }
         return datagram
@@ -220,7 +216,7 @@ package final class DatagramTransport {
 
     private func send(_ content: [UInt8], for service: DatagramService, to peer: NodeID) {
         let bytes =
-            policy.encrypts && !policy.plaintextPeers.contains(peer)
+            policy.encrypts
             ? cipher.seal(content, for: service, to: peer) : seal.seal(content, for: service, to: peer)
         guard let bytes else { return counters.unsent += 1 }
         outgoing.append(Outgoing(peer: peer, bytes: bytes))
@@ -262,13 +258,10 @@ package final class DatagramTransport {
 }
 
 extension DatagramTransport {
-    convenience init(
-        socket: consuming UDPSocket, memberList: MemberList, keys: [SharedKey], processID: UInt64
-    ) {
+    convenience init(socket: consuming UDPSocket, memberList: MemberList, processID: UInt64) {
         let seal = DatagramCodec(
             cluster: memberList.cluster.rawValue, localID: memberList.localID,
-            peers: memberList.peers.map(\.id),
-            keys: keys)
+            peers: memberList.peers.map(\.id), keys: [])
         self.init(socket: socket, seal: seal, memberList: memberList, process: processID, at: Clock.now())
     }
 }

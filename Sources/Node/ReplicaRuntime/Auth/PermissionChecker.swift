@@ -70,7 +70,7 @@ package final class PermissionChecker: LoopComponent {
         if let handle, let known = inFlight.caller(on: handle) {
             write.principal = known.text
             write.operation = write.operation.scoped(by: known.principal)
-        } else if handle == nil, core.keyspace.agreedLevel >= .users {
+        } else if handle == nil {
             write.principal = Principal.node.text
         }
     }
@@ -169,7 +169,7 @@ package final class PermissionChecker: LoopComponent {
     /// Decides whether the restored state may be served before a leader confirms it. Called before the event
     /// loop starts, while the state is still that of the data directory.
     func assessAuthState() {
-        guard !core.node.replica.mayHaveUsers else { return }
+        guard core.isServing, !core.node.replica.mayHaveUsers else { return }
         admission.readiness = AuthReadiness(
             publicIndex: core.keyspace.appliedIndex,
             graceEnd: now + core.node.replica.limits.leaderWait)

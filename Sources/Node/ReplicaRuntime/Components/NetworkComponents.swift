@@ -11,7 +11,7 @@ package struct NetworkComponents {
         injector = resources.faultControl.map {
             FaultInjector(services: services, control: $0)
         }
-        peerSender = PeerSender(services: services, injector: injector)
+        peerSender = PeerSender(services: services, injector: injector, validator: validator)
         linkProber = FailedLinkProber(
             environment: services.environment, core: services.core, probe: peerSender.greet)
         formatLevels = FormatLevelManager(services: services, persistedLevel: resources.persistedLevel)

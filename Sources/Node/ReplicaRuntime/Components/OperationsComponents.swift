@@ -29,8 +29,7 @@ package struct OperationsComponents {
             })
         serviceState = OutOfServiceHandler(
             services: services, validator: network.validator, reaper: replica.reaper)
-        consistency = ConsistencyChecker(
-            services: services, formatLevels: network.formatLevels, serviceState: serviceState)
+        consistency = ConsistencyChecker(services: services, serviceState: serviceState)
         statusReporter = StatusReporter(
             services: services, faultControl: owned.faultControl, formatLevels: network.formatLevels,
             resources: resources, serviceState: serviceState)

@@ -16,7 +16,6 @@ package final class ConsistencyChecker: LoopComponent {
     private let transport: any ClientTransport
     private let mailbox: Mailbox<ReplicaInput>
     private let responder: Responder
-    private let formatLevels: FormatLevelManager
     private let serviceState: OutOfServiceHandler
     private let pool: WorkerPool
     private let pacer: BulkPacer
@@ -40,13 +39,12 @@ package final class ConsistencyChecker: LoopComponent {
     /// Whether the current mismatch has already been logged.
     private var hasLoggedMismatch = false
 
-    init(services: RequestServices, formatLevels: FormatLevelManager, serviceState: OutOfServiceHandler) {
+    init(services: RequestServices, serviceState: OutOfServiceHandler) {
         environment = services.environment
         core = services.core
         transport = services.transport
         mailbox = services.queues.mailbox
         responder = services.responder
-        self.formatLevels = formatLevels
         self.serviceState = serviceState
         pool = services.shared.workers.maintenance
         pacer = services.shared.workers.bulkPacer
@@ -93,11 +91,6 @@ package final class ConsistencyChecker: LoopComponent {
                 handle, .noLeader, plan.traits,
                 detail: policy.removalDetail)
         }
-        // Reject the request if the cluster's format level is too low for state comparison. A node that has
-        // not caught up may not know that level yet, so it waits instead.
-        guard core.node.canCompareStates || core.currentAsOf == nil else {
-            return rejectForLevel(handle, plan.traits)
-        }
         guard waiting.count < Self.maxRequests else {
             return responder.reject(
                 handle, .overloaded, plan.traits, detail: "too many verifications are waiting")
@@ -110,15 +103,6 @@ package final class ConsistencyChecker: LoopComponent {
         deadline = min(deadline, now + .milliseconds(100))
     }
 
-    private func rejectForLevel(_ handle: RequestHandle, _ traits: RequestTraits) {
-        let waitsFor = formatLevels.blockingMembers.joined(separator: ", ")
-        let detail =
-            "comparing the replicas' states requires format level \(FormatLevel.stateDigests), and the "
-            + "cluster is at level \(core.keyspace.agreedLevel)"
-            + (waitsFor.isEmpty ? "; try again" : ": upgrade \(waitsFor), or start without --max-level")
-        responder.reject(handle, .upgradeUnfinished, traits, detail: detail)
-    }
-
     /// Ends the requests that can't be served.
     private func expireRequests() {
         deadline = .never
@@ -129,8 +113,6 @@ package final class ConsistencyChecker: LoopComponent {
             if isCurrent { request.leaderDeadline = now + Self.leaderTimeout }
             if environment.isDraining {
                 responder.reject(request.handle, .shuttingDown, request.traits)
-            } else if !core.node.canCompareStates, core.currentAsOf != nil {
-                rejectForLevel(request.handle, request.traits)
             } else if now >= request.leaderDeadline {
                 let detail = core.leaderHint == nil ? nil : "this node has not caught up with a leader"
                 responder.reject(request.handle, .noLeader, request.traits, detail: detail)
@@ -154,7 +136,7 @@ package final class ConsistencyChecker: LoopComponent {
                 report.countedDigest.map { (name(of: report.node), $0) }
             }
         }
-        if core.node.canCompareStates, !memberList.peers.isEmpty, !core.isRemoved,
+        if core.isServing, !memberList.peers.isEmpty, !core.isRemoved,
             core.outOfService == nil
         {
             stats.age = now - (state.comparedAt ?? environment.startedAt)

@@ -45,7 +45,7 @@ package final class StalenessPolicy: EnvironmentAccess {
     package var currentAsOf: Instant {
         // `inout`, because reading the property would copy the node.
         func read(_ node: inout Node) -> Instant? {
-            node.replica.raft.isReady ? now : node.replica.currentAsOf
+            node.replica.isReady ? now : node.replica.currentAsOf
         }
         return read(&core.node) ?? environment.startedAt
     }

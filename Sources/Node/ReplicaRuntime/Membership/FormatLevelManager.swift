@@ -20,20 +20,16 @@ package struct MemberLevels {
     private let own: FormatLevel
     /// What each peer reported, in the order of the node's peer links; nil if the peer's current process has
     /// not reported yet.
-    private var peers: [Release?] { didSet { version += 1 } }
-    /// Incremented on every change.
-    package private(set) var version = 0
+    private var peers: [Release?]
 
     init(own: FormatLevel, peers: Int) {
         self.own = own
         self.peers = [Release?](repeating: nil, count: peers)
     }
 
-    /// Records the format level that a peer reported in its first request after starting. `text` is nil if
-    /// the peer sent no level.
-    mutating func record(_ text: String?, version: String? = nil, of index: Int) {
-        let level = text.flatMap { UInt16($0) }.map { FormatLevel($0) } ?? .first
-        peers[index] = Release(level: level, version: version)
+    /// Records the format level that a peer reported in its first request after starting.
+    mutating func record(_ level: FormatLevel?, version: String? = nil, of index: Int) {
+        peers[index] = level.map { Release(level: $0, version: version) }
     }
 
     package subscript(index: Int) -> Release? { peers[index] }
@@ -61,8 +57,7 @@ package struct MemberLevels {
 }
 
 /// Tracks the format level (the version of the disk and peer formats) that each member supports. The leader
-/// raises the cluster's level once all members support a higher one. A member that reports no level counts as
-/// level 1.
+/// raises the cluster's level once all members support a higher one.
 package final class FormatLevelManager: LoopComponent {
     private typealias PendingWrite = BackgroundTask<Result<FormatLevel, DataDirectoryError>>
 
@@ -82,9 +77,6 @@ package final class FormatLevelManager: LoopComponent {
     private var pendingWrite: PendingWrite?
     /// The earliest time to start a write, or to check for its result.
     private var nextWriteCheck: Instant = .zero
-    /// Whether a peer may run a release without peer authentication (format level 1). A node that started
-    /// empty is at level 1 whatever its peers run, so it sets this only after seeing such a peer.
-    package private(set) var mayHaveUnprovenPeers: Bool
     /// In a namespace, returns the level of the root group.
     package var rootLevel: (() -> FormatLevel)?
 
@@ -96,7 +88,6 @@ package final class FormatLevelManager: LoopComponent {
         self.persistedLevel = persistedLevel
         levels = MemberLevels(
             own: environment.configuration.maxFormatLevel, peers: environment.memberList.peers.count)
-        mayHaveUnprovenPeers = core.raft.lastIndex > .zero
     }
 
     package func register(with scheduler: TurnScheduler) {
@@ -104,28 +95,25 @@ package final class FormatLevelManager: LoopComponent {
         scheduler.on(.timers) { [self] in if deadline <= now { advance() } }
     }
 
-    func recordPeer(level: String?, version: String?, at index: Int) {
+    func recordPeer(level: FormatLevel?, version: String?, at index: Int) {
         levels.record(level, version: version, of: index)
     }
     func forgetPeer(at index: Int) { levels.forget(index) }
     func reorderPeers(_ oldIndices: [Int?]) { levels.reorder(oldIndices) }
-
-    /// Records that a peer runs a release without peer authentication.
-    func recordLegacyPeer() { mayHaveUnprovenPeers = true }
 
     /// The members that keep the cluster from adopting this release's newest format level, because they do
     /// not support it or have not reported a level.
     var blockingMembers: [String] {
         guard core.keyspace.agreedLevel < .newest else { return [] }
         let isOwn = configuration.maxFormatLevel < .newest
-        let others = core.node.links.indices.filter { (levels[$0]?.level ?? .first) < .newest }
+        let others = core.node.links.indices.filter { levels[$0].map { $0.level < .newest } ?? true }
         return (isOwn ? [configuration.name] : []) + others.map { name(of: core.node.links[$0].id) }
     }
 
     /// The higher format level that this node, as leader, can propose now; nil if there is none.
     private var nextLevel: FormatLevel? {
         let agreed = core.keyspace.agreedLevel
-        guard agreed < .newest, core.isLeader else { return nil }
+        guard agreed < .newest, core.isLeader, core.isServing else { return nil }
         return levels.next(after: agreed, root: rootLevel?())
     }
 

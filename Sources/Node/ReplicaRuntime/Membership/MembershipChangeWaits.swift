@@ -13,7 +13,6 @@ import Store
 final class MembershipChangeWaits: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let gate: ConnectionAdmission
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
     private let quorum: QuorumMonitor
@@ -40,7 +39,6 @@ final class MembershipChangeWaits: LoopComponent {
     init(services: RequestServices) {
         environment = services.environment
         core = services.core
-        gate = services.gate
         transport = services.transport
         inFlight = services.inFlight
         quorum = services.quorum
@@ -94,13 +92,8 @@ final class MembershipChangeWaits: LoopComponent {
                 }
             }
             let plan = wait.plan.reporting(status)
-            var response: HTTP.Response = responder.api.render(
+            let response: HTTP.Response = responder.api.render(
                 write: plan, outcome: wait.outcome, context: wait.context)
-            if wait.request.targets.contains(where: { $0.role == .leaver }),
-                let text = gate.removalWarning(at: core.keyspace.agreedLevel)
-            {
-                response.setField("Parley-Warning", text)
-            }
             responder.send(wait.handle, response)
         }
         nextCheck = waiting.isEmpty ? .never : now + Self.interval

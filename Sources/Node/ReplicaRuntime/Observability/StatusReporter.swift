@@ -148,7 +148,7 @@ private struct NodeView {
         status.keyCount = keyspace.count
         status.logicalBytes = keyspace.logicalBytes
         status.logBytes = logBytes
-        status.lag = raft.isReady ? .zero : now - (node.replica.currentAsOf ?? startedAt)
+        status.lag = node.replica.isReady ? .zero : now - (node.replica.currentAsOf ?? startedAt)
         status.isLowOnDiskSpace = node.replica.isShortOfSpace
         status.isShuttingDown = isStopping
         status.heartbeatInterval = configuration.heartbeat
@@ -246,7 +246,7 @@ private struct NodeView {
     }
 
     /// When the node was last known to be up to date with the leader.
-    private var current: Instant? { node.replica.raft.isReady ? now : node.replica.currentAsOf }
+    private var current: Instant? { node.replica.isReady ? now : node.replica.currentAsOf }
     private var isFresh: Bool {
         node.replica.raft.isQuiescent
             || current.map { now - $0 <= configuration.electionTimeout * 4 } ?? false

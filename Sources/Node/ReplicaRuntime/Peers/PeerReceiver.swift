@@ -52,15 +52,14 @@ package final class PeerReceiver: EnvironmentAccess {
     }
 
     func receiveMessages(_ request: Request, on handle: RequestHandle) {
-        let isJSON = request.field("content-type")?.starts(with: "application/json".utf8) ?? false
-        var envelope: Envelope
+        let envelope: Envelope
         do throws(WireError) {
-            envelope = isJSON ? try Envelope(json: request.body) : try Envelope(decoding: request.body)
+            envelope = try Envelope(decoding: request.body)
         } catch {
-            return responder.rejectPeer(handle, isJSON ? .badJSON : .badRequest, error.description)
+            return responder.rejectPeer(handle, .badRequest, error.description)
         }
         if gate.hasOnlyRestoreProof(request, from: transport.connectionInfo(of: handle)) {
-            guard !isJSON, envelope.cluster == memberList.cluster || mayReplaceThisCluster(envelope),
+            guard envelope.cluster == memberList.cluster || mayReplaceThisCluster(envelope),
                 envelope.to == memberList.localID,
                 envelope.history == gate.keyring.restoredHistory(of: request),
                 core.node.rejectsHistory(of: envelope)
@@ -79,14 +78,12 @@ package final class PeerReceiver: EnvironmentAccess {
                 """
             return responder.rejectPeer(handle, .misdirectedHost, detail)
         }
-        // JSON peer messages are written by hand and carry no history ID (the cluster's random identity), so
-        // assume this node's ID.
-        if isJSON { envelope.history = core.keyspace.history }
         // Check the history ID (the cluster's random identity) first. Node IDs from another bootstrap or
         // restore mean nothing here, so the checks of the sender below would be wrong.
         if envelope.to == memberList.localID, core.node.rejectsHistory(of: envelope) {
             return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
         }
+        if validator.rejectsRelease(of: request, from: envelope.from, on: handle) { return }
         // Search the links directly, because calling the node's lookup method would copy the node.
         var index = core.node.links.firstIndex { $0.id == envelope.from }
         if index == nil, envelope.to == memberList.localID {
@@ -117,8 +114,7 @@ package final class PeerReceiver: EnvironmentAccess {
             // connection.
             recordAdvertisedURL(request.field("parley-advertise"), by: envelope.from)
             formatLevels.recordPeer(
-                level:
-                    request.fieldText("parley-level"),
+                level: request.peerLevel,
                 version: request.fieldText("parley-version").flatMap { Self.isVersion($0) ? $0 : nil },
                 at: index)
             resources.recordMemoryLimit(request.fieldText("parley-memory-limit"), of: envelope.from)
@@ -133,7 +129,7 @@ package final class PeerReceiver: EnvironmentAccess {
             return transport.respond(to: handle, Response(status: 204))
         }
         clocks.observeClock(of: envelope)
-        core.step(.peerRequest(PeerRequestID(handle), envelope, wantsJSON: isJSON))
+        core.step(.peerRequest(PeerRequestID(handle), envelope))
     }
 
     /// Whether this node is a sole voter that a restored cluster, possibly with another name, addresses as a

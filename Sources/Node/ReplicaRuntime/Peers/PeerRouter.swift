@@ -51,11 +51,6 @@ package final class PeerRouter: EnvironmentAccess {
             handle, .noSuchRoute, "peers use /peer/messages and /peer/snapshots/{index}-{term}")
     }
 
-    /// Whether a response comes from an earlier release that lacks the route. Any server may return 404.
-    package static func isUnknownRoute(_ status: Int, _ body: [UInt8]) -> Bool {
-        status == 404 && String(decoding: body, as: UTF8.self).contains("peers use ")
-    }
-
     /// Handles a report from the peer transport.
     func route(_ event: PeerReport) {
         if case .responded(let peer, _, 403, _) = event { validator.recordRejection(by: peer) }

@@ -21,6 +21,7 @@ package final class PeerSender: EnvironmentAccess {
     private let clocks: ClockService
     private let explainer: WriteExplainer
     private let injector: FaultInjector?
+    private let validator: PeerValidator
     /// This node's status (lagging nodes and resource shortages), which is sent in the query string of each
     /// peer request.
     private var statusQuery = ""
@@ -28,7 +29,7 @@ package final class PeerSender: EnvironmentAccess {
     private var urls: [NodeID: (base: String, messages: String)] = [:]
     private var nextStatusAt = Instant.zero
 
-    init(services: RequestServices, injector: FaultInjector?) {
+    init(services: RequestServices, injector: FaultInjector?, validator: PeerValidator) {
         environment = services.environment
         core = services.core
         transport = services.transport
@@ -38,6 +39,7 @@ package final class PeerSender: EnvironmentAccess {
         clocks = services.clocks
         explainer = services.explainer
         self.injector = injector
+        self.validator = validator
     }
 
     /// Queues a message for a peer.
@@ -58,7 +60,9 @@ package final class PeerSender: EnvironmentAccess {
         let body = envelope.encode()
         metrics.recordPeerBytes(body.count)
         guard let url = messagesURL(of: envelope.to) else { return }
-        if !peerChannel.post(.send(peer: envelope.to, batch: envelope.batch, url: url, body: body)) {
+        if validator.withholdsMessages(from: envelope.to)
+            || !peerChannel.post(.send(peer: envelope.to, batch: envelope.batch, url: url, body: body))
+        {
             core.step(.peerFailed(envelope.to, batch: envelope.batch, reached: false))
         }
     }
@@ -78,7 +82,7 @@ package final class PeerSender: EnvironmentAccess {
         }
     }
 
-    func respond(_ request: PeerRequestID, _ envelope: Envelope, wantsJSON: Bool) {
+    func respond(_ request: PeerRequestID, _ envelope: Envelope) {
         recordForwards(envelope)
         var envelope = envelope
         // If an injected fault delays the messages, this response goes out empty and they may be sent later
@@ -90,10 +94,7 @@ package final class PeerSender: EnvironmentAccess {
         }
         if !envelope.messages.isEmpty { envelope.clock = clocks.departure() }
         var response = Response(status: 204)
-        if wantsJSON {
-            response = Response(
-                status: 200, contentType: "application/json", body: envelope.json.serialized(pretty: true))
-        } else if !envelope.messages.isEmpty {
+        if !envelope.messages.isEmpty {
             response = Response(
                 status: 200, contentType: "application/x-parley-frames", body: envelope.encode())
         }

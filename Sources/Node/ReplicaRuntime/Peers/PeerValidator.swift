@@ -19,6 +19,7 @@ package final class PeerValidator: EnvironmentAccess {
     static let removalMessage = "was removed from the cluster"
     private static let expiryMessage: String = ", and may join again"
     private static let readmissionInterval: Instant.TimeAmount = .seconds(5)
+    private static let olderPeerPause: Instant.TimeAmount = .seconds(10)
     /// The query string of a removal notice.
     static let removalQuery = "removed"
 
@@ -35,6 +36,8 @@ package final class PeerValidator: EnvironmentAccess {
     private var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
     /// The last non-member that contacted this node from another bootstrap or restore of the cluster.
     private var foreignCaller: (url: String, calledAt: Instant)?
+    /// When each older member last sent a request, and whether that named the member's URL.
+    private var olderPeers: [NodeID: (calledAt: Instant, hasMemberURL: Bool)] = [:]
 
     init(services: RequestServices) {
         environment = services.environment
@@ -45,7 +48,7 @@ package final class PeerValidator: EnvironmentAccess {
     }
 
     /// The query string that carries this node's history ID (the cluster's random identity) in a request to a
-    /// peer. Earlier releases ignore it.
+    /// peer.
     package var historyQuery: String { "?history=\(core.keyspace.history)" }
 
     /// Rejects a request whose sender has a different history ID (comes from another bootstrap or restore).
@@ -58,6 +61,33 @@ package final class PeerValidator: EnvironmentAccess {
         else { return false }
         rejectForeignHistory(request, from: peer, on: handle)
         return true
+    }
+
+    /// Rejects a request from a node that is too old. Returns true if the request was rejected.
+    func rejectsRelease(of request: Request, from peer: NodeID, on handle: RequestHandle) -> Bool {
+        guard OlderPeers.includes(request.peerLevel) else {
+            if !olderPeers.isEmpty { olderPeers[peer] = nil }
+            return false
+        }
+        if let member = memberList.member(peer) {
+            warn(
+                of: peer,
+                "runs a release before 0.5.0, or with --max-level below 5: \(OlderPeers.upgradeStep)")
+            olderPeers[peer] = (now, request.fieldText("parley-peer-url") == member.url)
+        }
+        responder.rejectPeer(handle, .upgradeUnfinished, OlderPeers.upgradeStep)
+        return true
+    }
+
+    /// Whether the latest request with a member's ID came from an older node, and is recent.
+    package func isOlder(_ peer: NodeID) -> Bool {
+        !olderPeers.isEmpty && olderPeers[peer].map { now - $0.calledAt < Self.olderPeerPause } == true
+    }
+
+    /// Whether a peer must get no messages, because release 0.5.0 accepts them whatever its `--max-level` is.
+    /// A stray node elsewhere must not cut off the member whose ID it has.
+    func withholdsMessages(from peer: NodeID) -> Bool {
+        isOlder(peer) && olderPeers[peer]?.hasMemberURL == true
     }
 
     func rejectForeignHistory(_ request: Request, from peer: NodeID, on handle: RequestHandle) {
@@ -228,6 +258,11 @@ package final class PeerValidator: EnvironmentAccess {
 }
 
 extension Request {
+    /// The highest format level that the sender of a peer request supports, if it reports one.
+    package var peerLevel: FormatLevel? {
+        fieldText("parley-level").flatMap { UInt16($0) }.map { FormatLevel($0) }
+    }
+
     /// The value of the only query parameter of a peer request, if it has this name.
     package func peerParameter(_ name: String) -> String? {
         guard query.starts(with: "\(name)=".utf8) else { return nil }

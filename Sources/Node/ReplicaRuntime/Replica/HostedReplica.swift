@@ -59,8 +59,7 @@ package final class HostedReplica: LoopComponent {
         calls = services.admission.scheduler
         clock = services.shared.clock
         voteCheck = VoteEligibilityCheck(
-            services: services, validator: network.validator, peerSender: network.peerSender,
-            formatLevels: network.formatLevels)
+            services: services, validator: network.validator, peerSender: network.peerSender)
         staleness = StalenessPolicy(environment: services.environment, core: services.core, clock: clock)
         longPolls = LongPollManager(services: services)
         streamer = StreamManager(services: services)

@@ -83,9 +83,7 @@ import TLS
     /// The peers that this replica never contacts first. Two hosts need nothing from each other in the root
     /// group, and a TLS handshake for each pair would overwhelm a large cluster while hosts join.
     package var otherHosts: Set<NodeID> {
-        guard memberList.members.count > Self.maxFullMeshSize, keyspace.agreedLevel >= .fleet,
-            !policy.isMovable
-        else { return [] }
+        guard memberList.members.count > Self.maxFullMeshSize, !policy.isMovable else { return [] }
         // The other hosts learn a new address only from this node.
         let local: MemberList.Member = memberList.localMember
         guard [local.url, configuration.advertise].contains(local.committedURL) else { return [] }
@@ -111,9 +109,13 @@ import TLS
     package var isLeader: Bool { Self.isLeader(&node) }
     private static func isLeader(_ node: inout Node) -> Bool { node.replica.raft.role == .leader }
 
-    /// Whether this node leads, and has committed an entry of its term.
+    /// Whether this node leads, has committed an entry of its term, and is serving.
     package var isReady: Bool { Self.isReady(&node) }
-    private static func isReady(_ node: inout Node) -> Bool { node.replica.raft.isReady }
+    private static func isReady(_ node: inout Node) -> Bool { node.replica.isReady }
+
+    /// Whether the replica has a format level at which it may use its state.
+    package var isServing: Bool { Self.isServing(&node) }
+    private static func isServing(_ node: inout Node) -> Bool { node.replica.isServing }
 
     package var isQuiescent: Bool { Self.isQuiescent(&node) }
     private static func isQuiescent(_ node: inout Node) -> Bool { node.replica.raft.isQuiescent }

@@ -29,16 +29,12 @@ package final class VoteEligibilityCheck: LoopComponent {
     private let responder: Responder
     private let validator: PeerValidator
     private let peerSender: PeerSender
-    private let formatLevels: FormatLevelManager
     private let pool: WorkerPool
     private var pendingWrite: BackgroundTask<Result<VoterState, DiskError>>?
     /// When to next log why the node has no vote.
     private var nextWarning = Instant.never
 
-    init(
-        services: RequestServices, validator: PeerValidator, peerSender: PeerSender,
-        formatLevels: FormatLevelManager
-    ) {
+    init(services: RequestServices, validator: PeerValidator, peerSender: PeerSender) {
         environment = services.environment
         core = services.core
         transport = services.transport
@@ -47,7 +43,6 @@ package final class VoteEligibilityCheck: LoopComponent {
         pool = services.logWorkers
         self.validator = validator
         self.peerSender = peerSender
-        self.formatLevels = formatLevels
     }
 
     package func register(with scheduler: TurnScheduler) {
@@ -132,6 +127,7 @@ package final class VoteEligibilityCheck: LoopComponent {
                 handle, .misdirectedHost,
                 "the request is for another node; this node's ID is \(memberList.localID)")
         }
+        if validator.rejectsRelease(of: request, from: peer.id, on: handle) { return }
         // The peer reports a different URL, so it may have moved. Record the new URL, to be tried if the old
         // one stops responding.
         if let url = request.fieldText("parley-peer-url"), url != memberList.member(peer.id)?.url {
@@ -147,11 +143,7 @@ package final class VoteEligibilityCheck: LoopComponent {
     func handleReport(_ event: PeerReport) -> Bool {
         switch event {
         case .responded(let peer, let batch, let status, let body) where batch >= Self.firstQueryNumber:
-            var reply = status == 200 ? PeerStateReply(decoding: body) : nil
-            if PeerRouter.isUnknownRoute(status, body) {
-                reply = .unsupported
-                formatLevels.recordLegacyPeer()
-            }
+            let reply = status == 200 ? PeerStateReply(decoding: body) : nil
             recordReply(reply, to: batch, from: peer)
             if !validator.isHistoryRejected(status, body, by: peer), validator.indicatesRemoval(status, body)
             {

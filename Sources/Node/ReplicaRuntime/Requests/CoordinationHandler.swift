@@ -211,7 +211,7 @@ final class CoordinationHandler: EnvironmentAccess {
         inFlight.record(id, on: handle)
         inFlight[handle]?.isMutating = true
         submitter.submit(
-            plan.operation(at: keyspace.revision, level: keyspace.agreedLevel),
+            plan.operation(at: keyspace.revision),
             token: core.pending.insert(.write(handle, plan)), id: id,
             deadline: now + plan.timeout, idempotencyKey: plan.idempotencyKey, on: handle)
     }

@@ -62,8 +62,6 @@ final class ImportHandler: EnvironmentAccess {
         let handle = importing.handle
         switch step {
         case .pause: advance(importing)
-        case .commit(let batch, _) where batch.operation.minLevel > core.keyspace.agreedLevel:
-            advance(importing, after: .failed(.upgradeUnfinished))
         case .commit(let batch, let idempotencyKey):
             if case .batch(let puts, _) = batch.operation { importing.ticket.readKey = puts.first?.key }
             let id: RequestID =

@@ -129,7 +129,7 @@ package final class WriteHandler: LoopComponent {
 
     package func write(_ plan: WritePlan, on handle: RequestHandle, mustLog: Bool = false) {
         guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
-        var operation = plan.operation(at: core.keyspace.revision, level: core.keyspace.agreedLevel)
+        var operation = plan.operation(at: core.keyspace.revision)
         if case .coordinate = operation {
             if let warning = plan.warningOfTakeover(in: core.keyspace) { return write(warning, on: handle) }
             quorum.addUnreachableMembers(to: &operation)
@@ -139,16 +139,10 @@ package final class WriteHandler: LoopComponent {
                     inFlight[handle]?.audited.details.access = AuditedAccess.fields(of: action)
                 }
             }
-            if let setting = plan.setting, core.keyspace.agreedLevel >= .conditionalSettings {
-                operation = operation.naming(setting)
-            }
+            if let setting = plan.setting { operation = operation.naming(setting) }
         }
         if let risk = quorum.quorumRisk(in: operation) {
             return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)
-        }
-        if operation.minLevel > core.keyspace.agreedLevel {
-            if let older = plan.withoutFencing { return write(older, on: handle) }
-            return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
         let token = core.pending.insert(.write(handle, plan))
         let (id, stamp): (RequestID, WriteStamp?) = inFlight.assignID(core.nextRequestID(), on: handle)

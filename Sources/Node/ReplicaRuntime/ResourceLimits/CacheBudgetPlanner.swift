@@ -31,7 +31,7 @@ struct CacheBudgetPlanner {
         for state: Keyspace, peers: [NodeID], isMemoryFull: Bool, areDisksFull: Bool = false,
         divisor: Int = 1, at now: Instant
     ) -> CacheBudget? {
-        guard now >= nextProposal, state.agreedLevel >= .cacheBudget else { return nil }
+        guard now >= nextProposal else { return nil }
         let current = state.coordination.budget
         // For a member that has not reported its memory limit yet, assume the limit behind the current
         // budget, because that member may be the one that determined it.
@@ -58,9 +58,7 @@ struct CacheBudgetPlanner {
     mutating func outcomeTrim(for state: Keyspace, divisor: Int, at now: Instant)
         -> TrimRequestOutcomes?
     {
-        guard divisor > 1, now >= nextTrim, state.agreedLevel >= TrimRequestOutcomes.minLevel,
-            state.coordination.budget.isSet
-        else { return nil }
+        guard divisor > 1, now >= nextTrim, state.coordination.budget.isSet else { return nil }
         let bytes: Int = state.coordination.budget.memoryLimit / 16 / divisor
         let count: Int = max(Self.minOutcomes, bytes / MemoryLayout<RequestRecord>.stride)
         guard state.requestOutcomeCount > count + count / 4 else { return nil }

@@ -61,8 +61,7 @@ final class ProbeDispatcher: EnvironmentAccess {
     func start(_ probes: [DueProbe]) {
         guard !probes.isEmpty else { return }
         let leader: Prober = prober(memberList.localMember, isVoter: true, lastContact: now)
-        let views: [PeerView] = core.keyspace.agreedLevel >= .extendedProbes ? core.raft.peers : []
-        let peers: [Prober] = views.compactMap { view in
+        let peers: [Prober] = core.raft.peers.compactMap { view in
             memberList.member(view.id).map {
                 prober($0, isVoter: !view.isLearner, lastContact: view.lastContact ?? startedAt)
             }

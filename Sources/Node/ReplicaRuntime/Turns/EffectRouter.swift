@@ -65,8 +65,8 @@ final class EffectRouter: LoopComponent {
             }
             checkpointQueue.deliver(command)
         case .post(let envelope): peerSender.post(envelope)
-        case .respond(let request, let envelope, let wantsJSON):
-            peerSender.respond(request, envelope, wantsJSON: wantsJSON)
+        case .respond(let request, let envelope):
+            peerSender.respond(request, envelope)
         case .fetch(let id, let reference, let source): snapshots.fetch(id, reference, from: source)
         case .cancelFetch(let id): _ = peerChannel.post(.cancelFetch(id: id))
         case .consistency(let effect): consistency.perform(effect)

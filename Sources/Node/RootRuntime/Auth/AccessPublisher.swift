@@ -48,12 +48,12 @@ final class AccessPublisher: LoopComponent {
         publishedVersion = version
         hasChanged = true
         publishedTokens = core.keyspace.access.tokens
-        if core.keyspace.agreedLevel >= .rootLogins { shared.root = core.keyspace.access }
+        shared.root = core.keyspace.access
     }
 
     private func propose() {
         nextProposal = now + Self.interval
-        guard core.leaderHint != nil, core.keyspace.agreedLevel >= .rootLogins else { return }
+        guard core.leaderHint != nil else { return }
         // Nodes write their commit index only with the next entry. Without it, one that restarts while the
         // root group has no quorum would miss the last login or revocation.
         if exchange(&hasChanged, with: false), core.isLeader {

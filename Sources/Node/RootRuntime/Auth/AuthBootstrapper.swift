@@ -48,7 +48,6 @@ final class AuthBootstrapper: LoopComponent {
             gate.setAuthentication(enabled: true)
             return gate.endWaitForAuthentication()
         }
-        guard core.keyspace.agreedLevel >= .peerSecret else { return }
         if let attempt, attempt.version == access.version, now < attempt.retryAt { return }
         attempt = (access.version, now + Self.retryInterval)
         if !access.hasUsers {

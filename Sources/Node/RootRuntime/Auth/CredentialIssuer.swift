@@ -39,9 +39,6 @@ final class CredentialIssuer: EnvironmentAccess {
                 self?.commit(plan, nil, login: $0, on: handle)
             }
         }
-        guard core.keyspace.agreedLevel >= .users else {
-            return responder.reject(handle, .upgradeUnfinished, plan.traits)
-        }
         // An anonymous request here can only be an attempt to create the first user. If a user already
         // exists, reject the request without hashing its password.
         if core.keyspace.access.isBootstrapped, inFlight.caller(on: handle) == nil {
@@ -70,7 +67,6 @@ final class CredentialIssuer: EnvironmentAccess {
     ) {
         var secrets = SecretPlan.Secrets()
         (secrets.caller, secrets.password) = (inFlight.caller(on: handle)?.principal, hash)
-        secrets.level = core.keyspace.agreedLevel
         secrets.login = login
         if plan.createsToken {
             let secret = hexadecimal(Crypto.random(24))

@@ -81,10 +81,10 @@ package final class DiscoveryHandler: LoopComponent {
         view.members = state.keyspace.memberList.active.map {
             .init(
                 id: $0.id, name: $0.name, url: $0.url,
-                isDisposable: $0.role == .learner && state.keyspace.agreedLevel >= .fleet
-                    && memberList.member($0.id)?.url == $0.url)
+                isDisposable: $0.role == .learner && memberList.member($0.id)?.url == $0.url)
         }
-        let current = state.raft.isReady ? now : state.currentAsOf
+        view.isServing = state.isServing
+        let current = state.isReady ? now : state.currentAsOf
         view.isCurrent =
             current.map { now - $0 <= configuration.electionTimeout } == true && core.outOfService == nil
             && !core.isRemoved && !environment.isStopping

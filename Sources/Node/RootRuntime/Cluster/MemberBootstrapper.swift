@@ -22,17 +22,13 @@ final class MemberBootstrapper: LoopComponent {
         scheduler.on(.timers) { [self] in if bootstrapDeadline <= now { bootstrapMembers() } }
     }
 
-    /// When this node, as leader, should propose the initial member list. The proposal is due once all
-    /// members run a release that supports replicated member lists.
+    /// When this node, as leader, should propose the initial member list.
     private var bootstrapDeadline: Instant {
-        let isDue =
-            core.keyspace.memberList.version == 0 && core.isLeader
-            && core.keyspace.agreedLevel >= .members
-        return isDue ? nextBootstrap : .never
+        core.keyspace.memberList.version == 0 && core.isLeader && core.isServing ? nextBootstrap : .never
     }
 
     private func bootstrapMembers() {
-        invariant(core.isLeader, "only the leader knows that all members support the list")
+        invariant(core.isLeader, "only the leader proposes the list")
         // Retry in a second if this fails.
         nextBootstrap = now + .seconds(1)
         let members = memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }

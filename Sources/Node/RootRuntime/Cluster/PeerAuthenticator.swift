@@ -1,4 +1,5 @@
 import Admission
+import Consensus
 import Links
 import NodeCore
 import NodeServices
@@ -13,10 +14,9 @@ import Store
 /// detect cheaply whether an update is needed.
 struct PeerAuthenticationInputs: Equatable {
     var keyring = -1
-    var levels = 0
     var isLeader = false
-    var level = FormatLevel.first
-    var mayHaveUnprovenPeers = false
+    /// Whether the node belongs to a cluster, which may have enabled authentication.
+    var hasState: Bool = false
     var isAuthEnabled = false
     var hasBeenCurrent: Bool = false
     var accessVersion: UInt64 = 0
@@ -33,7 +33,9 @@ final class PeerAuthenticator: LoopComponent {
     private let admission: AdmissionControl
     private let datagrams: DatagramTransport
     private let peerChannel: any PeerChannel
-    private let formatLevels: FormatLevelManager
+    private let startedWithState: Bool
+    /// Whether the peers have changed since the last update.
+    private var hasNewPeers: Bool = false
     private var applied = PeerAuthenticationInputs()
 
     init(services: RequestServices, formatLevels: FormatLevelManager) {
@@ -43,7 +45,8 @@ final class PeerAuthenticator: LoopComponent {
         admission = services.admission
         datagrams = services.datagrams
         peerChannel = services.peerChannel
-        self.formatLevels = formatLevels
+        // The recorded level outlasts a log that was lost.
+        startedWithState = core.raft.lastIndex > .zero || !OlderPeers.includes(formatLevels.persistedLevel)
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -53,17 +56,15 @@ final class PeerAuthenticator: LoopComponent {
     func update() {
         let keyring = gate.keyring
         let inputs = PeerAuthenticationInputs(
-            keyring: keyring.version, levels: formatLevels.levels.version,
-            isLeader: core.isLeader,
-            level: max(formatLevels.persistedLevel, core.keyspace.agreedLevel),
-            mayHaveUnprovenPeers: formatLevels.mayHaveUnprovenPeers,
+            keyring: keyring.version, isLeader: core.isLeader,
+            hasState: startedWithState || core.isServing,
             isAuthEnabled: core.keyspace.access.isEnabled,
             hasBeenCurrent: core.currentAsOf != nil,
             accessVersion: core.keyspace.access.version,
             history: core.keyspace.history,
             isCurrent: core.isReady
                 || core.currentAsOf.map { now - $0 < .seconds(5) } == true)
-        guard inputs != applied else { return }
+        guard inputs != applied || hasNewPeers else { return }
         if inputs.keyring != applied.keyring {
             // If the transport's queue is full, the next event loop iteration tries again.
             guard peerChannel.post(.setHeaders(headers: peerHeaders(configuration, memberList, keyring)))
@@ -73,18 +74,18 @@ final class PeerAuthenticator: LoopComponent {
             keyring.update(RestoreProof(core.keyspace.access, history: inputs.history))
         }
         applied = inputs
+        hasNewPeers = false
         gate.setAuthentication(enabled: admission.isAuthEnabled)
         keyring.set(localID: memberList.localID, history: inputs.history)
-        gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)
-        let isRequired = inputs.level >= .peerSecret && inputs.isAuthEnabled || gate.awaitsAuthentication
+        let isRequired = inputs.isAuthEnabled || gate.awaitsAuthentication
         if isRequired != keyring.isRequired, isRequired || inputs.isCurrent { keyring.require(isRequired) }
-        keyring.set(isOutOfDate: inputs.level >= .peerSecret && !inputs.isCurrent)
+        keyring.set(isOutOfDate: inputs.hasState && !inputs.isCurrent)
         let isConfidential = memberList.isEncrypted
         if inputs.isLeader, keyring.secret.map({ isConfidential && !$0.summary.isConfidential }) ?? true {
             keyring.generate(isConfidential: isConfidential)
         }
-        let policy = datagramPolicy(at: inputs.level)
-        datagrams.setKeys(keyring.keys, policy)
+        let policy = datagramPolicy()
+        datagrams.setPolicy(policy)
         // Datagrams must be encrypted but there is no key yet, so ask the peers for the peer secret. Without
         // a leader, no other traffic would trigger that exchange.
         if policy.encrypts, policy.keys.isEmpty {
@@ -93,26 +94,16 @@ final class PeerAuthenticator: LoopComponent {
         }
     }
 
-    private func datagramPolicy(at level: FormatLevel) -> DatagramPolicy {
+    private func datagramPolicy() -> DatagramPolicy {
         let keys = gate.keyring.keys.map(\.bytes)
         let secret = gate.keyring.datagramSecrets
         // While a cluster key is being rolled out, put the generated peer secret first, because it is the
         // only key that all nodes have.
         var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
         policy.isMigrating = configuration.allowsInsecure
-        guard configuration.maxFormatLevel >= .peerSecret,
-            configuration.tls != nil || !keys.isEmpty || gate.keyring.isRequired
-        else { return policy }
+        guard configuration.tls != nil || !keys.isEmpty || gate.keyring.isRequired else { return policy }
         policy.encrypts = true
-        policy.acceptsPlaintext = configuration.allowsInsecure || level < .peerSecret
-        guard level < .peerSecret else { return policy }
-        // Find the peers whose format level is too old to decrypt datagrams. A level is forgotten when an
-        // idle connection closes, so keep the previous decision for a peer whose level is unknown.
-        let older = core.node.links.indices.filter { index in
-            formatLevels.levels[index].map { $0.level < .peerSecret }
-                ?? datagrams.policy.plaintextPeers.contains(core.node.links[index].id)
-        }
-        policy.plaintextPeers = Set(older.map { core.node.links[$0].id })
+        policy.acceptsPlaintext = configuration.allowsInsecure
         return policy
     }
 
@@ -128,7 +119,7 @@ final class PeerAuthenticator: LoopComponent {
             peers[peer.name] = PeerKeyring.Peer(id: peer.id, url: peer.url, isMember: isMember)
         }
         gate.keyring.update(peers)
-        applied.levels = -1
+        hasNewPeers = true
     }
 }
 

@@ -3,11 +3,9 @@ import NodeSettings
 import ReplicaRuntime
 
 /// Ensures that every peer can connect while clients use all of their connections.
-package final class PeerSlots: EnvironmentAccess {
+final class PeerSlots: EnvironmentAccess {
     let environment: NodeEnvironment
     private let http: HTTPTransport
-    /// The number of peers of all namespace replicas on this node. Without channels, each needs connections.
-    private var namespaceLinks = 0
     private var hasWarned = false
 
     init(environment: NodeEnvironment, http: HTTPTransport) {
@@ -16,15 +14,9 @@ package final class PeerSlots: EnvironmentAccess {
         reserve()
     }
 
-    package func setNamespaceLinks(_ count: Int) {
-        guard count != namespaceLinks else { return }
-        namespaceLinks = count
-        reserve()
-    }
-
     func reserve() {
         let spare: Int = configuration.sparePeerConnections
-        let peers: Int = memberList.peers.count + namespaceLinks
+        let peers: Int = memberList.peers.count
         http.setReservedSlots(DescriptorBudget.reservedSlots(peers: peers, spare: spare))
         let supported = DescriptorBudget.supportedPeers(spare: spare)
         guard peers > supported, !hasWarned else { return }

@@ -38,7 +38,7 @@ final class SecretRotator: LoopComponent {
     private func advance() {
         nextCheck = now + Self.interval
         let isOverlapping: Bool = gate.keyring.advanceOverlap(to: now)
-        guard core.keyspace.agreedLevel >= .secretRotation, !environment.isStopping else { return }
+        guard !environment.isStopping else { return }
         if gate.acceptsSecret { updateMemberKeys() }
         guard let revocation = dueRevocation else {
             dueSince = nil

@@ -78,9 +78,8 @@ final class ClusterMetricsEndpoint: LoopComponent {
     /// Handles a transport report if it belongs to a query, and returns whether it did.
     func handleReport(_ event: PeerReport) -> Bool {
         switch event {
-        case .responded(_, let number, let status, let body) where Self.queryNumbers.contains(number):
-            let isTooOld: Bool = PeerRouter.isUnknownRoute(status, body)
-            record(isTooOld ? .unsupported : ClusterMetrics.Entry(peerResponse: body), for: number)
+        case .responded(_, let number, _, let body) where Self.queryNumbers.contains(number):
+            record(ClusterMetrics.Entry(peerResponse: body), for: number)
         case .failed(_, let number, _, _) where Self.queryNumbers.contains(number):
             record(.unreachable, for: number)
         default: return false

@@ -114,10 +114,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         }
         var json = JSONWriter()
         json.beginObject()
-        // Earlier releases would show the clients to every reader.
-        let findings: [Finding] = collector.diagnose().local
-        let isUpgraded: Bool = core.keyspace.agreedLevel >= .outageGrace
-        var report = Report(of: configuration.name, isUpgraded ? findings : findings.map(\.withoutClients))
+        var report = Report(of: configuration.name, collector.diagnose().local)
         report.hasClusterKey = !configuration.clusterKeys.isEmpty
         report.write(to: &json)
         position.write(to: &json)
@@ -137,7 +134,7 @@ final class DiagnosticsEndpoint: LoopComponent {
             }
             let isForeign = validator.isHistoryRejected(status, body, by: peer)
             recordReply(
-                (isForeign ? .foreignHistory : Self.classify(status, body, isReport: report != nil), report),
+                (isForeign ? .foreignHistory : Self.classify(status, isReport: report != nil), report),
                 to: number)
         case .failed(_, let number, let reason, let reached) where range.contains(number):
             recordReply((reached ? .none : .unreachable(reason), nil), to: number)
@@ -146,11 +143,8 @@ final class DiagnosticsEndpoint: LoopComponent {
         return true
     }
 
-    private static func classify(_ status: Int, _ body: [UInt8], isReport: Bool)
-        -> MembershipStats.QueryResult
-    {
+    private static func classify(_ status: Int, isReport: Bool) -> MembershipStats.QueryResult {
         if isReport { return .reported }
-        if PeerRouter.isUnknownRoute(status, body) { return .tooOld }
         return status == 421 || status == 404 || status == 200 ? .wrongNode : .rejected(status: status)
     }
 

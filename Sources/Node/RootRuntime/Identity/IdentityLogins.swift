@@ -67,9 +67,6 @@ final class IdentityLogins: EnvironmentAccess {
             guard let self else { return }
             catchingUp -= 1
             if let failure { return refuse(attempt, failure as? Problem ?? Problem(.noLeader)) }
-            guard core.keyspace.agreedLevel >= .issuers else {
-                return refuse(attempt, Problem(.upgradeUnfinished))
-            }
             switch proof {
             case .token(let text, let binding):
                 verify(IdentityVerifier(text, for: .exchange(binding: binding)), attempt)

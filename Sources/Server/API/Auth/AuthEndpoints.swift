@@ -172,9 +172,7 @@ extension RouteEntry {
                         $0.user = name
                         $0.password = secrets.password ?? hash.map { Redacted(Array($0.text.utf8)) }
                         ($0.roles, $0.removesPassword) = (roles, removesPassword)
-                        // Below that level, no user has a limit to remove.
-                        $0.maxTokenLifetime =
-                            removesLifetime && secrets.level >= .tokenLifetimes ? 0 : lifetime
+                        $0.maxTokenLifetime = removesLifetime ? 0 : lifetime
                     }
                 }
             )

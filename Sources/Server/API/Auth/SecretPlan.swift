@@ -15,8 +15,6 @@ public struct SecretPlan: Sendable {
         package var password: Redacted?
         /// The new token's ID and secret, and the digest that is stored to verify it.
         package var token: (id: String, secret: String, digest: Redacted)?
-        /// The format level that the cluster has agreed on.
-        package var level: FormatLevel = .newest
         /// The result of verifying the plan's proof.
         package var login: LogInIdentity?
         package init() {}

@@ -7,8 +7,6 @@ package struct ClusterMetrics: Sendable {
         /// The JSON text of a ``MetricsHistory``.
         case history([UInt8])
         case unreachable
-        /// The member's release does not send its history to peers.
-        case unsupported
 
         /// Validates a peer's response, because its text becomes part of this node's.
         package init(peerResponse body: [UInt8]) {
@@ -40,7 +38,6 @@ extension HTTPAPI {
                     json.name("history")
                     json.raw(text)
                 case .unreachable: json.field("missing", "unreachable")
-                case .unsupported: json.field("missing", "unsupported")
                 }
                 json.endObject()
             }

@@ -9,7 +9,7 @@ package struct NodePosition: Sendable {
         (self.name, self.term, self.revision) = (name, term, revision)
     }
 
-    /// Reads a peer's report. Returns nil for an earlier release, which omits the fields.
+    /// Reads a peer's report.
     package init?(report: [UInt8]) {
         guard let json = try? JSONValue(parsing: report), let name = json["node"]?.string,
             let term = json["term"]?.unsigned, let revision = json["revision"]?.unsigned

@@ -18,7 +18,7 @@ public struct NodeStatus: Sendable {
     /// backup; nil until the cluster has agreed on one.
     public var historyID: HistoryID?
     /// The format level: the newest version of the data formats that all members support.
-    public var level = FormatLevel.first
+    public var level: FormatLevel = .newest
     /// The members whose older release keeps the cluster below the newest format level that this node
     /// supports.
     public var membersBlockingUpgrade: [String] = []

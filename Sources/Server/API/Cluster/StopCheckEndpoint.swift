@@ -26,14 +26,11 @@ package struct StopCheckResult: Sendable {
     let member: String
     let groupCount: Int
     let risks: [Risk]
-    /// The nodes that responded, but whose release can't report on its replicas.
-    let unverified: [String]
 
-    package init(member: String, groupCount: Int, risks: [Risk], unverified: [String]) {
+    package init(member: String, groupCount: Int, risks: [Risk]) {
         self.member = member
         self.groupCount = groupCount
         self.risks = risks
-        self.unverified = unverified
     }
 
     fileprivate var problem: Problem {
@@ -85,7 +82,8 @@ extension HTTPAPI {
             json.field("member", result.member)
             json.field("safe", true)
             json.field("groups", result.groupCount)
-            json.field("unverified", result.unverified)
+            // Clients of 0.5.0 expect the field.
+            json.field("unverified", [String]())
             json.endObject()
         }
     }

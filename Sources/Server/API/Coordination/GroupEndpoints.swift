@@ -296,15 +296,4 @@ extension WritePlan {
         plan.traits.flags.insert(.mayBeFenced)
         return plan
     }
-
-    /// For a group join that replaces an earlier process of the same name, the equivalent plain join, which
-    /// older nodes understand during a rolling upgrade. Nil for any other write.
-    public var withoutFencing: WritePlan? {
-        guard case .operation(.coordinate(.act(let action))) = change,
-            let claim = action.value as? ClaimMembership, claim.lease == nil
-        else { return nil }
-        var plan = self
-        plan.change = .operation(.act(claim.join))
-        return plan
-    }
 }

@@ -158,10 +158,9 @@ extension RouteEntry {
 }
 
 extension HTTP.Response {
-    /// Adds a setting's ETag. Its absence shows clients that the cluster cannot check conditions yet.
+    /// Adds a setting's ETag.
     func tagged(as setting: Setting, in keyspace: Keyspace) -> HTTP.Response {
-        guard status == 200, keyspace.agreedLevel >= .conditionalSettings, let tag = keyspace.tag(of: setting)
-        else { return self }
+        guard status == 200, let tag = keyspace.tag(of: setting) else { return self }
         var response: HTTP.Response = self
         response.addField("ETag", tag, isQuoted: true)
         return response

@@ -65,27 +65,17 @@ public struct WritePlan: Sendable {
     /// The setting that a PUT or PATCH writes.
     package var setting: Setting?
 
-    /// Like ``operation(at:)``, but with the caller's trace and preferences if the format level allows them.
-    public func operation(at revision: Revision, level: FormatLevel) -> Store.Operation {
+    /// Returns the operation to commit. `revision` is this node's current revision, from which a "keep N
+    /// revisions" compaction computes its target.
+    public func operation(at revision: Revision) -> Store.Operation {
         var operation: Store.Operation = unfenced(at: revision)
-        if let trace, level >= .storedTraces { operation = operation.storing(traceparent: trace.traceparent) }
-        if case .task(let info) = responseKind, info.claim?.isProvisional == true, level >= .taskFailures,
+        if let trace { operation = operation.storing(traceparent: trace.traceparent) }
+        if case .task(let info) = responseKind, info.claim?.isProvisional == true,
             var claim: ClaimTasks = operation.action as? ClaimTasks
         {
             claim.isProvisional = true
             operation = .act(claim)
         }
-        if level < .stampedAnnouncements, case .coordinate(.announce(var announcement)) = operation {
-            announcement.context = []
-            operation = .coordinate(.announce(announcement))
-        }
-        return fences.isEmpty ? operation : .fenced(fences, operation)
-    }
-
-    /// Returns the operation to commit. `revision` is this node's current revision, from which a "keep N
-    /// revisions" compaction computes its target.
-    public func operation(at revision: Revision) -> Store.Operation {
-        let operation = unfenced(at: revision)
         return fences.isEmpty ? operation : .fenced(fences, operation)
     }
 

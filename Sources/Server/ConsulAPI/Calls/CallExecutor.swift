@@ -50,10 +50,6 @@ final class CallExecutor {
         _ call: ConsulCall, _ action: A, recover: @escaping (Rejection) -> Response? = { _ in nil },
         then body: @escaping (A.Output) -> Void
     ) {
-        let level: FormatLevel = action.requiredLevel
-        guard level <= .consulAPI || level <= backend.keyspace.agreedLevel else {
-            return call.fail(.unavailable("this request needs format level \(level): upgrade all nodes"))
-        }
         backend.propose(action, by: call.caller) { result in
             switch result {
             case .failure(let error): call.fail(error)

@@ -68,10 +68,9 @@ struct SessionEndpoints {
         guard node == caller.name || !state.failedHosts.contains(node) else {
             throw .badRequest("Check '\(HealthCheck.livenessID)' is in critical state")
         }
-        let hasLiveness: Bool = state.agreedLevel >= .hostLiveness
-        if hasLiveness { action.session.checks.append(HealthCheck.livenessID) }
+        action.session.checks.append(HealthCheck.livenessID)
         if action.timeToLive == nil, action.session.registeredChecks.isEmpty,
-            !hasLiveness || !executor.backend.clusterNodes.contains(where: { $0.name == node })
+            !executor.backend.clusterNodes.contains(where: { $0.name == node })
         {
             executor.backend.warn(
                 "a Consul session of the host \(quoted(node.utf8)) has no TTL, and no node reports that "
@@ -87,7 +86,7 @@ struct SessionEndpoints {
             recover: { $0 == .coordination(.leaseNotFound(id)) ? missing : nil },
             then: { _ in
                 let state: Keyspace = executor.backend.keyspace
-                call.finish(state.session(id).map { Self.response([$0], at: state.agreedLevel) } ?? missing)
+                call.finish(state.session(id).map { Self.response([$0]) } ?? missing)
             })
     }
 
@@ -110,7 +109,7 @@ struct SessionEndpoints {
                     (node == nil || $0.node == node) && state.readerDenial(ofLease: $0.id) == nil
                 }
                 let bytes: Int = visible.reduce(0) { $0 + 256 + $1.name.utf8.count + $1.node.utf8.count }
-                return bytes <= maxBytes ? Self.response(visible, at: state.agreedLevel) : nil
+                return bytes <= maxBytes ? Self.response(visible) : nil
             })
         try queries.run(query, for: call)
     }
@@ -123,7 +122,7 @@ struct SessionEndpoints {
         return id
     }
 
-    private static func response(_ sessions: [Session], at level: FormatLevel) -> Response {
+    private static func response(_ sessions: [Session]) -> Response {
         .json { json in
             json.objects(of: sessions) { json, session in
                 let isBound: Bool = session.checks.contains(HealthCheck.livenessID)
@@ -133,8 +132,7 @@ struct SessionEndpoints {
                 json.field("LockDelay", session.lockDelay * 1_000_000)
                 json.field("Behavior", session.deletesKeys ? "delete" : "release")
                 json.field("TTL", session.ttlText)
-                json.strings(
-                    "NodeChecks", of: level < .hostLiveness || isBound ? [HealthCheck.livenessID] : [])
+                json.strings("NodeChecks", of: isBound ? [HealthCheck.livenessID] : [])
                 json.null("ServiceChecks")
                 if !session.registeredChecks.isEmpty { json.strings("Checks", of: session.registeredChecks) }
                 json.field("CreateIndex", session.index)

@@ -39,8 +39,7 @@ enum Topic: Hashable {
         let last: Revision = max(retained, state.lastCompactedDeletion(of: key, isPrefix: isPrefix))
         if known >= last.rawValue, known <= state.revision.rawValue { return known }
         // A bound that follows compaction would make a waiting client spin, so it gets the current revision.
-        let isMoving: Bool = known > 0 || state.agreedLevel < .compactedDeletions
-        return (last > retained && isMoving ? state.revision : last).rawValue
+        return (last > retained && known > 0 ? state.revision : last).rawValue
     }
 }
 

@@ -14,7 +14,6 @@ struct AgentWrites {
     }
 
     private var state: Keyspace? { call.backend?.keyspace }
-    private var level: FormatLevel { state?.agreedLevel ?? .services }
 
     /// Returns nil if the route is no write to the agent.
     func action(of route: ConsulRoute) throws(ConsulError) -> (any Action)? {
@@ -43,7 +42,7 @@ struct AgentWrites {
             let suffix = checks.count > 1 ? ":\(position + 1)" : ""
             var check = try HealthCheck(
                 agent: definition, defaultID: "service:\(instance.id)\(suffix)", host: host.address,
-                isRemote: host.isRemote, level: level)
+                isRemote: host.isRemote)
             if check.name.isEmpty { check.name = "Service '\(instance.service)' check" }
             instance.checks.append(check)
         }
@@ -111,12 +110,12 @@ struct AgentWrites {
 
     private func registerCheck() throws(ConsulError) -> any Action {
         let fields = try call.bodyObject()
-        let check = try HealthCheck(agent: fields, host: host.address, isRemote: host.isRemote, level: level)
+        let check = try HealthCheck(agent: fields, host: host.address, isRemote: host.isRemote)
         if let error = check.validationError { throw .badRequest(error) }
         let service: String? = try fields.string("ServiceID")
         call.audit([Array(check.id.utf8)])
-        if service == nil, let state, state.agreedLevel >= .serviceHosts { return putHostCheck(check) }
-        let selector: InstanceSelector = service.map(instance) ?? .key(host.entry.key)
+        guard let service else { return putHostCheck(check) }
+        let selector: InstanceSelector = instance(service)
         return PutCheck { ($0.selector, $0.check) = (selector, check) }
     }
 

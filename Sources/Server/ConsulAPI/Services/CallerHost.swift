@@ -21,11 +21,10 @@ struct CallerHost: Sendable {
         let client: String = call.client.address
         name = client
         address = client
-        // Nodes of the previous release must find the same instances.
-        guard let backend = call.backend, backend.keyspace.agreedLevel >= .serviceHosts else { return }
+        guard let backend = call.backend else { return }
         let nodes: [ConsulMember] = backend.clusterNodes
         var member: ConsulMember?
-        if backend.keyspace.agreedLevel >= .hostLiveness, !nodes.contains(where: { $0.host == client }) {
+        if !nodes.contains(where: { $0.host == client }) {
             member = nodes.first { $0.resolvedAddress == client }
             if member == nil, backend.isContainer(client) { containerAddress = client }
         }

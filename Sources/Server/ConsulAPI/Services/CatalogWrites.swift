@@ -51,10 +51,9 @@ struct CatalogWrites {
                 update.checks.append(PutCheck { ($0.selector, $0.check) = (.id(id, node: node), check) })
             }
         }
-        let isAtomic: Bool = executor.backend.keyspace.agreedLevel >= UpdateHost.minLevel
         // A caller that only registers a service or its checks needs no permission for the host's entry.
         if instances[0].checks.isEmpty, instances.count + update.checks.count > 1,
-            !isAtomic || known != nil || executor.admission.denial(of: call, [.service(.write, "")]) != nil
+            known != nil || executor.admission.denial(of: call, [.service(.write, "")]) != nil
         {
             instances.removeFirst()
         }
@@ -65,10 +64,7 @@ struct CatalogWrites {
                 RegisterInstance { ($0.instance, $0.keepsOtherChecks) = (instance, true) })
         }
         call.audit(([node] + instances.map(\.id)).filter { !$0.isEmpty }.map { Array($0.utf8) })
-        guard !isAtomic, update.steps.allSatisfy({ $0.requiredLevel < UpdateHost.minLevel }) else {
-            return write([update])
-        }
-        write(update.steps[...])
+        executor.write(call, update) { _ in call.finish(.yes) }
     }
 
     private func describeHost(in instance: inout ServiceInstance, keeping known: ServiceInstance?)
@@ -85,11 +81,6 @@ struct CatalogWrites {
         instance.nodeID = known?.nodeID ?? id
         instance.nodeMeta = known?.nodeMeta ?? meta
         instance.details.nodeTaggedAddresses = known?.details.nodeTaggedAddresses ?? tagged
-    }
-
-    private func write(_ actions: ArraySlice<any Action>) {
-        func start(_ action: some Action) { executor.write(call, action) { _ in write(actions.dropFirst()) } }
-        if let first = actions.first { start(first) } else { call.finish(.yes) }
     }
 
     func deregister() throws(ConsulError) {

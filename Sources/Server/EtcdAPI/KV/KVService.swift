@@ -181,12 +181,6 @@ final class KVService {
         guard size < executor.limits.requestBytes, summary.rangeBytes <= Self.maxRangeBytes else {
             throw .requestTooLarge
         }
-        let level: FormatLevel = request.transaction.requiredLevel
-        guard level == .etcdAPI || level <= executor.replica.keyspace.agreedLevel else {
-            throw .invalidArgument(
-                "a transaction of more than \(RangeTransaction.legacyMaxSteps) operations needs format level "
-                    + "\(level): upgrade all nodes")
-        }
         call.audit(request.writtenKeys)
         if !summary.hasOnlySingleKeys {
             request.transaction.forEachStep {

@@ -26,7 +26,7 @@ final class Procedures {
         for machine in cluster.members { try cluster.start(machine) }
         for machine in cluster.members {
             try await admin.retry(Request("GET /cluster"), to: machine) {
-                $0.json["level"]?.integer ?? 0 >= 3
+                $0.json["level"]?.integer ?? 0 >= Int64(FormatLevel.oldestServed.rawValue)
             }
         }
         admin.token = try await admin.require("POST /auth/bootstrap").json["token"]?.string
@@ -91,10 +91,7 @@ final class Procedures {
     }
 
     private func checkStop(_ machine: Machine) async throws {
-        // Earlier releases lack the route.
-        try await admin.retry(Request("GET /members/\(machine.name)/check-stop")) {
-            $0.isSuccess || $0.code == "no_such_route"
-        }
+        try await admin.retry(Request("GET /members/\(machine.name)/check-stop")) { $0.isSuccess }
     }
 
     private func roll(replacesDisks: Bool) async throws {

@@ -1,4 +1,4 @@
-// A simulated cluster starts at the first format level, and its leader raises the level as in production.
+// A simulated cluster commits the oldest served level by itself, and its leader raises that as in production.
 
 import Consensus
 import NodeCore
@@ -13,7 +13,7 @@ extension Simulation {
     func proposeLevel(on node: SimulatedNode, _ localTime: Instant, _ wall: WallTime) -> Write? {
         let level: FormatLevel = commonLevel
         let isBehind: Bool? = node.withCore {
-            $0.replica.keyspace.agreedLevel < level && $0.replica.raft.role == .leader
+            $0.replica.keyspace.agreedLevel < level && $0.replica.isReady
         }
         guard isBehind == true, time >= node.nextLevelProposal else { return nil }
         node.nextLevelProposal = time + Self.levelRetryInterval

@@ -9,7 +9,7 @@ import Wire
 extension Simulation {
     /// Rejects a peer request whose sender is no longer a member. Returns whether it did.
     func rejectsRemovedPeer(_ event: NodeEvent, _ node: SimulatedNode) -> Bool {
-        guard changesMembers, case .peerRequest(let request, let envelope, _) = event,
+        guard changesMembers, case .peerRequest(let request, let envelope) = event,
             node.withCore({ $0.linkIndex(envelope.from) != nil || $0.acceptPeer(envelope.from) }) == false
         else { return false }
         rejectAsRemoved(request)

@@ -119,7 +119,7 @@ extension Simulation {
             case .log(let command): node.log?.inbox.append(command)
             case .checkpoint(let command): node.checkpoints?.inbox.append(command)
             case .post(let envelope): post(envelope, from: node)
-            case .respond(let request, let envelope, _): respond(request, envelope, from: node)
+            case .respond(let request, let envelope): respond(request, envelope, from: node)
             case .fetch(let id, let reference, let source): fetch(id, reference, from: source, node)
             case .cancelFetch(let id): cancelFetch(id, of: node)
             case .consistency(let effect): perform(effect, node)

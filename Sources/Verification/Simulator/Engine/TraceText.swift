@@ -23,7 +23,7 @@ enum TraceText {
         case .write(let write): "write #\(write.token)"
         case .read(let token, _): "read #\(token)"
         case .transferLeadership(let target): "transfer to \(target.map { "n\($0)" } ?? "anyone")"
-        case .peerRequest(_, let envelope, _):
+        case .peerRequest(_, let envelope):
             ">n\(envelope.from).\(envelope.batch)\(text(envelope.messages))"
         case .peerRequestClosed: "!request connection closed"
         case .peerResponded(let peer, let batch, let envelope):
@@ -45,7 +45,7 @@ enum TraceText {
         case .log(let command): text(command)
         case .checkpoint(let command): text(command)
         case .post(let envelope): "request n\(envelope.to).\(envelope.batch)\(text(envelope.messages))"
-        case .respond(_, let envelope, _): "respond n\(envelope.to)\(text(envelope.messages))"
+        case .respond(_, let envelope): "respond n\(envelope.to)\(text(envelope.messages))"
         case .fetch(let id, let reference, let source):
             "fetch \(id): snapshot \(reference.position) from n\(source)"
         case .cancelFetch(let id): "cancel fetch \(id)"

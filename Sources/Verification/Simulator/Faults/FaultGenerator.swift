@@ -219,13 +219,12 @@ struct FaultGenerator {
             at: at)
     }
 
-    /// Holds the cluster at the first or the previous level. Half of the upgrades happen among other faults.
+    /// Holds the cluster at the previous level. Half of the upgrades happen among other faults.
     private mutating func drawOldRelease() {
         let previous: FormatLevel = FormatLevel(FormatLevel.newest.rawValue - 1)
-        let level: FormatLevel = familyRandom.coinFlip() ? .first : previous
         let duration: Instant.TimeAmount =
             familyRandom.coinFlip() ? plan.safety : familyRandom.duration(.seconds(1), plan.safety)
-        add(.oldRelease(level), duration: duration, at: .zero)
+        add(.oldRelease(previous), duration: duration, at: .zero)
     }
 
     private mutating func drawDiskError() {

@@ -31,8 +31,8 @@ extension Simulation {
     /// false if this run does not include that check.
     func beginDivergence() -> Bool {
         guard plan.comparesStates, !progress.startedChecks.contains(.divergence), let leader,
-            leader.core?.canCompareStates == true, healthyNodes.count > 1,
-            healthyNodes.allSatisfy({ nodes[$0].core?.canCompareStates == true })
+            leader.core?.replica.isServing == true, healthyNodes.count > 1,
+            healthyNodes.allSatisfy({ nodes[$0].core?.replica.isServing == true })
         else { return false }
         let victim = leader.random.coinFlip() ? leader : nodes[leader.random.pick(healthyNodes)]
         victim.hasDiverged = true

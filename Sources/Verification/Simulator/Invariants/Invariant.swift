@@ -55,7 +55,7 @@ func allInvariants(seed: UInt64) -> [any Invariant] {
         CancelledIsNeverApplied(), BarriersMatchModel(),
         TasksMatchModel(), NoEarlyWorkExpiry(), MessagesInOneOrder(),
         PartitionsHaveOneWorker(), JobsMatchModel(), SchedulesKeepTime(), HoldersStopInTime(),
-        LogTimeRecovers(), AbstainAfterStateLoss(), OldMembersReadAll(),
+        LogTimeRecovers(), AbstainAfterStateLoss(),
         WatchesDeliverAll(seed: seed), HealthyReplicasServe(), OutagesGrantGrace(),
         LeaderChangesExtendNothing(),
     ]

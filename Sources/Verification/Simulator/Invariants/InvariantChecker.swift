@@ -179,7 +179,7 @@ extension InvariantChecker {
         _ simulation: Simulation
     ) throws(Violation) {
         switch event {
-        case .peerRequest(_, let envelope, _):
+        case .peerRequest(_, let envelope):
             try handle(envelope, isResponse: false, turn, node, observations, simulation)
         case .peerResponded(_, _, let envelope?):
             try handle(envelope, isResponse: true, turn, node, observations, simulation)
@@ -228,7 +228,7 @@ extension InvariantChecker {
         var batches: UInt64 = 0
         for event in turn.events {
             switch event {
-            case .peerRequest(_, let other, _) where other.from == envelope.from: batches += 1
+            case .peerRequest(_, let other) where other.from == envelope.from: batches += 1
             case .peerResponded(_, _, let other?) where other.from == envelope.from: batches += 1
             default: break
             }
@@ -245,7 +245,7 @@ extension InvariantChecker {
         throws(Violation)
     {
         switch effect {
-        case .post(let envelope), .respond(_, let envelope, _):
+        case .post(let envelope), .respond(_, let envelope):
             for message in envelope.messages {
                 if case .consensus(let message) = message {
                     try observations.emit(.sent(message.body), .sent(node.index, message))

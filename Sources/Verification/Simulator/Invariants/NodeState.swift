@@ -54,14 +54,13 @@ struct NodeState: Sendable {
         first = node.replica.raft.firstIndex
         snapshot = node.replica.raft.snapshot.position.index
         configurationIndex = node.replica.raft.configurationIndex
-        isReady = node.replica.raft.isReady
+        isReady = node.replica.isReady
         transferTarget = node.replica.raft.transferTarget
         isShortOfSpace = node.replica.isShortOfSpace
         rejectsWrites = node.replica.rejectsWrites
         checkpoint = node.replica.checkpoint.position.index
         applied = node.replica.keyspace.appliedIndex
         state.term = node.replica.keyspace.appliedTerm
-        state.level = node.replica.keyspace.agreedLevel
         state.revision = node.replica.keyspace.revision
         state.compactRevision = node.replica.keyspace.compactRevision
         state.lastTime = node.replica.keyspace.lastTime
@@ -76,7 +75,6 @@ struct NodeState: Sendable {
 /// agree at an index; the full digest of the store catches other differences.
 struct Fingerprint: Sendable, Equatable {
     var term = Term.zero
-    var level: FormatLevel = .first
     var revision = Revision(1)
     var compactRevision = Revision.zero
     var lastTime = WallTime(milliseconds: 0)
@@ -89,7 +87,6 @@ struct Fingerprint: Sendable, Equatable {
 
     init(_ keyspace: Keyspace) {
         term = keyspace.appliedTerm
-        level = keyspace.agreedLevel
         revision = keyspace.revision
         compactRevision = keyspace.compactRevision
         lastTime = keyspace.lastTime

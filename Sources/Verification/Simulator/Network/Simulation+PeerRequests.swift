@@ -154,7 +154,7 @@ extension Simulation {
         } else {
             network.requests[id].receivedBy.second = target.incarnation
         }
-        deliver(.event(.peerRequest(PeerRequestID(number), envelope, wantsJSON: false)), to: target)
+        deliver(.event(.peerRequest(PeerRequestID(number), envelope)), to: target)
     }
 
     func respond(_ request: PeerRequestID, _ envelope: Envelope, from node: SimulatedNode) {

@@ -33,8 +33,7 @@ final class OutagesGrantGrace: Invariant {
         case .turnEnded(let index) where observations.nodes[index].now.isReady:
             minOutage = minOutage ?? observations.maxElectionTimeout(of: index) * 3
             if let lastLed, let minOutage,
-                observations.time - max(lastLed, lastHeard[index] ?? lastLed) > minOutage,
-                observations.nodes[index].now.state.level >= .outageGrace
+                observations.time - max(lastLed, lastHeard[index] ?? lastLed) > minOutage
             {
                 recovery = (observations.time, observations.nodes[index].now.term)
             }

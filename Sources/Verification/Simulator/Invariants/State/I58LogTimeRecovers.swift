@@ -6,9 +6,8 @@ import Replication
 /// the recorded time has been ahead of the leader's clock for two seconds, no later entry may commit until
 /// the leader moves that time back.
 ///
-/// Three cases are exempt. A correction of more than a day takes longer to be trusted. A leader's limit on
-/// uncommitted entries may be too small to fit the correction among client writes. And the first format level
-/// has no entry for it.
+/// Two cases are exempt. A correction of more than a day takes longer to be trusted. A leader's limit on
+/// uncommitted entries may be too small to fit the correction among client writes.
 final class LogTimeRecovers: Invariant {
     static let name = "I58"
     static let summary =
@@ -34,7 +33,7 @@ final class LogTimeRecovers: Invariant {
         guard let options = observations.source?.queues(of: index).options else { return }
         let hasCapacity = options.maxUncommittedEntries >= 2_048 && options.maxUncommittedBytes >= 1 << 20
         guard hasCapacity, node.now.role == .leader, node.now.isReady, node.wall >= Replica.oldestTime,
-            ahead > Replica.tolerance, ahead <= Replica.maxClockError, node.now.state.level >= .timeTurnsBack
+            ahead > Replica.tolerance, ahead <= Replica.maxClockError
         else {
             leaders[index] = nil
             return
