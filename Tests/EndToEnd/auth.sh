@@ -13,16 +13,6 @@ can_begin() { [ "$(get "$(url 1)/cluster" | jq .level)" -ge 2 ]; }
 check "the nodes agree that there can be users" within 15 can_begin
 a=$(url 1) b=$(url 2) c=$(url 3)
 
-# Not before all nodes know users.
-"$PARLEY_BIN" serve --name old --listen "127.0.0.1:$((PORT + 9))" --data-dir "$WORK/old" --max-level 1 </dev/null >>"$WORK/old.log" 2>&1 &
-PID[9]=$!
-old="http://127.0.0.1:$((PORT + 9))"
-is_up() { [ "$(status "$old/readyz")" = 200 ]; }
-check "a cluster that keeps the way back open" within 10 is_up
-same "has no users" upgrade_unfinished "$(code -X POST "$old/auth/bootstrap")"
-same "and can't be told to ask for them" upgrade_unfinished "$(code -X PUT "$old/auth?enabled=true")"
-end TERM 9
-
 # The first administrator.
 same "nobody can be let in alone before there is somebody" no_administrator "$(code -X PUT "$a/auth?enabled=true")"
 check "auth enable says to bootstrap first" grep -q "Run parley auth bootstrap" <<<"$("$PARLEY_BIN" auth enable --endpoints "$a" 2>&1)"
@@ -158,12 +148,12 @@ same "who guesses has to wait" rate_limited "$last"
 same "a token goes on meanwhile" 200 "$(status -H "$(bearer "$poor")" "$a/auth/whoami")"
 
 # The command line.
-export PARLEY_ENDPOINTS PARLEY_TOKEN=$root
+export PARLEY_ENDPOINTS PARLEY_AUTH_TOKEN=$root
 PARLEY_ENDPOINTS=$(endpoints)
-echo 'correct horse' | PARLEY_TOKEN= "$PARLEY_BIN" login zoe --token-file "$WORK/token"
+echo 'correct horse' | PARLEY_AUTH_TOKEN= "$PARLEY_BIN" login zoe --token-file "$WORK/token"
 same "a login leaves a file that nobody else can read" 600 "$(stat -c %a "$WORK/token")"
 cp "$WORK/token" "$WORK/replaced"
-echo 'correct horse' | PARLEY_TOKEN= "$PARLEY_BIN" login zoe --token-file "$WORK/replaced"
+echo 'correct horse' | PARLEY_AUTH_TOKEN= "$PARLEY_BIN" login zoe --token-file "$WORK/replaced"
 same "and keeps the token that it replaces" "600 $(cat "$WORK/token")" "$(stat -c %a "$WORK/replaced.previous") $(cat "$WORK/replaced.previous")"
 check "it is good for what zoe may do" "$PARLEY_BIN" put app/x 1 --token-file "$WORK/token"
 check "and for nothing else" exits_with 1 "$PARLEY_BIN" get app/x --token-file "$WORK/token" 2>"$WORK/denied"
@@ -187,7 +177,7 @@ same "after a restart strangers stay out" 401 "$(status "$b/kv/free")"
 same "and users come in" 1 "$(json "${R[@]}" "$b/kv/free")"
 
 # All administrators have lost their tokens: the machine lets one in.
-way_in=$(PARLEY_ENDPOINTS=$b PARLEY_TOKEN= "$PARLEY_BIN" recover "$WORK/n2" --administrator keeper)
+way_in=$(PARLEY_ENDPOINTS=$b PARLEY_AUTH_TOKEN= "$PARLEY_BIN" recover "$WORK/n2" --administrator keeper)
 same "who can read a node's data folder finds a way in" '"keeper" ["admin"]' "$(json -H "$(bearer "$way_in")" "$c/auth/whoami" | jq -c '.user, .roles' | xargs -d '\n')"
 same "which nobody else can" 600 "$(stat -c %a "$WORK/n2/recovery-token")"
 same "nor is it good at another node" 401 "$(status -H "$(bearer "$(cat "$WORK/n2/recovery-token")")" "$a/kv/free")"

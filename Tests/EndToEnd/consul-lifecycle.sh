@@ -22,16 +22,11 @@ serve() { timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --
 
 check "a malformed address is refused" fails_with --listen-consul serve --listen-consul false
 check "so is a datacenter's name" fails_with --consul-datacenter serve --consul-datacenter 'a b'
-check "and a low format level" fails_with "format level 3" serve --listen-consul "$(consul_address 1)" --max-level 2
 up 1
 up 2
-start 3 --tls-cert "$certs/n3.crt" --tls-key "$certs/n3.key" --tls-ca "$certs/ca.crt" --max-level 2
-wait_ready
-matches "the API waits for the last upgrade" "upgrade all nodes" "$(v1_put 1 kv/app/a one)"
-end TERM 3
 up 3
 wait_ready
-check "and then serves" within 30 prints true v1_put 1 kv/app/a one
+check "the API serves" within 30 prints true v1_put 1 kv/app/a one
 same "plain text is refused" 403 "$(CONSUL_SCHEME=http v1_status 1 kv/app/a)"
 same "so is a foreign web page" 403 "$(v1_status 1 kv/app/a -X DELETE -H 'Origin: https://other.example')"
 

@@ -35,12 +35,11 @@ compares_without_writing() {
 }
 repair() { end TERM "$1"; mv "$WORK/n$1" "$WORK/aside$1"; start "$1"; wait_ready; }
 
-# Nothing is compared while n3 holds the level back, so a diverged node can become the leader.
-start 1; start 2; start 3 --max-level 2
+# Two replicas that differ have no majority, so a diverged node can become the leader while n3 is down.
+start_all
 wait_ready
 get -o /dev/null -X PUT "$(url 1)/kv/config" -d the-right-value
-same "below level 3, verify fails" 1 "$(verify 1)"
-check "and says why" printed 'level 3.*upgrade n3'
+end TERM 3
 alter 1
 wait_ready
 get -o /dev/null -X POST "$(url 2)/leader/transfer?to=n1"
@@ -48,7 +47,6 @@ same "the edited checkpoint has made the leader diverge" the-wrong-value "$(get 
 curl -sN -m 30 "$(url 1)/watch?key=config" >"$WORK/watch" & watch=$!
 curl -sN -m 30 "$(url 1)/locks/a/watch" >/dev/null & stream=$!
 curl -s -m 30 "$(url 1)/kv/absent?wait=30s&after=1" >"$WORK/poll" & poll=$!
-end TERM 3
 start 3
 check "the leader is taken out of service" within 15 has_metric 1 parley_out_of_service 1
 check "and another node leads" within 5 is_led_by_another 1

@@ -97,11 +97,11 @@ elsewhere() {
     found "$(url 11)" name_not_found '.nodes | index("n14") != null'
     found "$(url 11)" wrong_node '.nodes == ["n15"]'
     # One that says it is n14, and of an earlier release.
-    greeting=$(get "$(url 11)/cluster" | jq -c '{cluster: .id, incarnation: "aa", batch: 1, messages: []}
-        + (.members | map({(.name): (.id | tonumber)}) | add | {from: .n14, to: .n11})')
+    read -ra greeting < <(get "$(url 11)/cluster" | jq -r '(.members | map({(.name): .id}) | add) as $ids | "\(.id) \($ids.n14) \($ids.n11)"')
+    python3 -B "$(dirname "$0")/envelope.py" "${greeting[@]}" 1 >"$WORK/greeting"
     exec {old}<>"/dev/tcp/127.0.0.1/$((PORT + 10))"
-    printf 'POST /peer/messages HTTP/1.1\r\nHost: n11\r\nContent-Type: application/json\r\nParley-Version: 0.9\r\nContent-Length: %s\r\n\r\n%s' \
-        ${#greeting} "$greeting" >&"$old"
+    printf 'POST /peer/messages HTTP/1.1\r\nHost: n11\r\nParley-Level: 5\r\nParley-Version: 0.9\r\nContent-Length: %s\r\n\r\n' \
+        "$(stat -c %s "$WORK/greeting")" | cat - "$WORK/greeting" >&"$old"
     found "$(url 11)" versions_differ '.evidence["0.9"] == "n14"'
 
     # There are some megabytes between little memory and none.

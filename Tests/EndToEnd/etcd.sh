@@ -14,8 +14,6 @@ follow() { # follow NAME ARGUMENT...: etcdctl in the background
 watchers() { [ "$(get "$(etcd_url "$1")/metrics" | awk '/^etcd_debugging_mvcc_watcher_total/ {print $2}')" = "$2" ]; }
 serve() { timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/refused" --cluster "$(cluster)" "$@"; }
 
-check "an etcd port is refused below its format level" fails_with "needs format level 3" \
-    serve --listen-etcd "$(etcd_address 1)" --max-level 2
 check "an invalid namespace is named as the cause" fails_with "lowercase letters" serve --listen-etcd "K8S=$(etcd_address 1)"
 
 for i in $NODES; do start_etcd "$i"; done

@@ -39,4 +39,5 @@ def main(path, old, new):
     path.write_bytes(data)
 
 
-main(pathlib.Path(sys.argv[1]), sys.argv[2].encode(), sys.argv[3].encode())
+if __name__ == "__main__":
+    main(pathlib.Path(sys.argv[1]), sys.argv[2].encode(), sys.argv[3].encode())

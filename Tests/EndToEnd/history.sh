@@ -19,15 +19,12 @@ tolerates_one() { [ "$(get "$(url 1)/cluster" 2>/dev/null | jq .fault_tolerance)
 put() { get -X PUT "$(url "$1")/kv/$2" -d "$3" | jq .revision; }
 restore() { "$PARLEY_BIN" restore "$WORK/$1" --name "n$2" --data-dir "$WORK/n$2" "${@:3}" >/dev/null; }
 
-# A running cluster gets its identity with level 3.
-start_all --max-level 2
+start_all
 wait_ready
 put 1 config old >/dev/null
-no_output "level 2 has no identity" history_of 1
-for i in 1 2 3; do end TERM "$i"; start "$i"; wait_ready; done
 for i in 1 2 3; do within 15 is_identified "$i"; done
 first=$(history_of 1)
-same "after a rolling upgrade all nodes have the same one" "$first $first" "$(history_of 2) $(history_of 3)"
+same "all nodes have the same identity" "$first $first" "$(history_of 2) $(history_of 3)"
 
 # The same names bootstrap again, and a directory of the first cluster comes back.
 end_all

@@ -51,11 +51,3 @@ same "a certificate of nobody's is not enough" unauthenticated "$(as bob "$(url 
 same "a token is, without a certificate" 1 "$(curl -s -m 5 "${A[@]}" "$(url 1)/kv/app/a")"
 as alice "${A[@]}" -X PUT "$(url 1)/auth/users/n1" --json '{"roles":["admin"]}' >/dev/null
 same "nor is a node's, though a user is called like it" unauthenticated "$(as n1 "$(url 1)/kv/app/a" | jq -r .code)"
-
-# With TLS there are no nodes of a release that shows no key, so nobody is spared it while the level is low.
-end_all
-rm -rf "$WORK/n1"
-start 1 --tls-cert "$WORK/certs/n1.crt" --tls-key "$WORK/certs/n1.key" --tls-client-ca "$WORK/certs/ca.crt" \
-    --cluster-key-file "$WORK/key" --max-level 1
-wait_ready
-same "a client is no node at level 1 either" unproven_peer "$(as alice -X POST "$(url 1)/peer/messages" -d x | jq -r .code)"

@@ -29,7 +29,7 @@ proof_of() { # proof_of TOKEN: what a cluster with the history 1-2-3 would send 
         -macopt "hexkey:$(printf %s "${1##*-}" | sha256sum | cut -c1-64)" | cut -c1-32
 }
 post_message() { # post_message PROOF BODY: prints the status
-    status -H "Parley-Peer-Restore: $1" -H 'Content-Type: application/json' -d "$2" "$(url 1)/peer/messages"
+    status -H "Parley-Peer-Restore: $1" --data-binary "$2" "$(url 1)/peer/messages"
 }
 
 # An unrelated cluster with the same name and address.
@@ -47,8 +47,8 @@ enable_auth
 parley 1 backup "$WORK/first.parley" >/dev/null
 same "a wrong proof is rejected before the body is read" 403 "$(post_message "$(proof_of other)" '{')"
 same "an administrator's proof gets the body parsed" 400 "$(post_message "$(proof_of "$PARLEY_AUTH_TOKEN")" '{')"
-message=$(root "$(url 1)/cluster" | jq -c '{cluster: .id, incarnation: "aa", batch: 1, from: 2, to: 1, messages: []}')
-same "but does not let a message in" 403 "$(post_message "$(proof_of "$PARLEY_AUTH_TOKEN")" "$message")"
+python3 -B "$(dirname "$0")/envelope.py" "$(root "$(url 1)/cluster" | jq -r .id)" 2 1 1 >"$WORK/message"
+same "but does not let a message in" 403 "$(post_message "$(proof_of "$PARLEY_AUTH_TOKEN")" "@$WORK/message")"
 same "a proof is valid for one history only" 403 "$(post_message "$(proof_of "$PARLEY_AUTH_TOKEN" | sed s/1-2-3/4-5-6/)" '{')"
 for route in findings faults; do
     same "and does not open /peer/$route" 403 \

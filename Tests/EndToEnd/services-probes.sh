@@ -28,7 +28,6 @@ gives() { # gives SERVICE RESULT FIELD TARGET [CHECK_MEMBERS]
     check "and gives $2" within 20 shows "$1" "$2"
     get -X PUT "http://127.0.0.1:$((PORT + 1))/v1/agent/service/deregister/$1" || true
 }
-has_level_4() { [ "$(agent 1 level "\"GRPC\":\"$grpc\"")" = 200 ]; }
 
 "$PARLEY_BIN" certs "$WORK/certs" --node app=app.test >/dev/null
 check "--check-ca needs certificates" exits_with 2 timeout 30 "$PARLEY_BIN" serve --name x --data-dir "$WORK/x" --check-ca "$0"
@@ -37,16 +36,10 @@ PID[99]=$!
 nft 'add table inet test; add chain inet test out { type filter hook output priority 0; }'
 up 1
 up 2
-up 3 --max-level 3
+up 3
 wait_ready
 within 30 has_registry
 within 30 curl -s -m 5 "http://$http/"
-gives level-3 "critical HTTP 301" HTTP "http://$http/301?/"
-check "level 3 has no gRPC checks" differs 200 "$(agent 1 level "\"GRPC\":\"$grpc\"")"
-end TERM 3
-up 3
-wait_ready
-within 60 has_level_4
 
 gives redirect passing HTTP "http://$http/301?/302?http://$http/"
 gives no-redirect "critical HTTP 301" HTTP "http://$http/301?/" '"DisableRedirects":true'

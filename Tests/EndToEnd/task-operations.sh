@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Retries, counts, time zones and metrics: during an upgrade, on nodes without tzdata, and with authentication.
+# Retries, counts, time zones and metrics: on nodes without tzdata, and with authentication.
 . "$(dirname "$0")/lib.sh"
 P=$(url 1)
 parley() { "$PARLEY_BIN" "$@" --endpoints "$P"; }
@@ -9,21 +9,15 @@ yearly() { jq -nc --arg zone "$1" '{cron: "0 12 1 7 *", time_zone: $zone, task: 
 
 start 1
 TZDIR=$WORK start 2
-start 3 --max-level 2
+start 3
 wait_ready
 id=$(parley task add mail 1 | jq -r .id)
 dependent=$(parley task add 'a"b\c' --after "$id" | jq -r .id)
 parley task fail "$id" --final --token "$(parley task claim | jq .token)" >/dev/null
-same "a retry waits for level 3" upgrade_unfinished "$(code -X POST "$P/tasks/$id/retry")"
-same "also with a fence" upgrade_unfinished "$(code -X POST "$P/tasks/$id/retry?fence=l:1")"
-same "so does a time zone" upgrade_unfinished "$(code -X PUT "$P/schedules/s" --json "$(yearly Asia/Tokyo)")"
-same "and a time limit" upgrade_unfinished "$(code "$P/tasks" --json '{"tasks":[{"kind":"k","time_limit_ms":9}]}')"
-same "and a backoff" upgrade_unfinished "$(code "$P/tasks" --json '{"kind":"k","backoff_ms":9}')"
-same "UTC needs neither level 3 nor tzdata" 201 "$(status -X PUT "$(url 2)/schedules/s" --json "$(yearly UTC)")"
+same "UTC needs no tzdata" 201 "$(status -X PUT "$(url 2)/schedules/s" --json "$(yearly UTC)")"
 end TERM 3
 TZDIR=$WORK start 3
 wait_ready
-check "the cluster reaches level 3" within 30 holds "$P/cluster" '.level >= 3'
 
 same "a restarted node has the counts" '[1,1]' "$(get "$(url 3)/tasks/counts" | jq -c '[.items[].failed]')"
 cursor=$(parley task counts --limit 1 | jq -r .next)

@@ -1,3 +1,4 @@
 #!/usr/bin/env bash
-# compat.sh with every rolling upgrade: releases whose programs are absent are built from the git history.
-BUILD_RELEASES=1 exec bash "$(dirname "$0")/compat.sh"
+# The upgrades with the programs of all releases. Those that are absent are built from the git history.
+export BUILD_RELEASES=1
+bash "$(dirname "$0")/compat.sh" && exec bash "$(dirname "$0")/older-peers.sh"

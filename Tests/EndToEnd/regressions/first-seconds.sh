@@ -23,5 +23,5 @@ for round in $(seq 0 9); do
 done
 same "every node exits with 0" 0 "$(sort -u <<<"$codes" | xargs)"
 start_new
-check "a bootstrap waits for the format level" \
+check "a bootstrap waits for the cluster" \
     "$PARLEY_BIN" auth bootstrap --token-file "$WORK/token" --endpoints "$(url 1)" --ca "$certs/ca.crt" --timeout 30s

@@ -266,10 +266,3 @@ def test_backup_has_the_settings_and_keys(cluster: Cluster, issuer: Issuer, tmp_
     cluster.parley("restore", f"{tmp_path}/backup", f"--name={node.name}", f"--data-dir={node.data_directory}")
     cluster.start_nodes(node)
     assert log_in(cluster, issuer.token())["user"] == USER
-
-
-@pytest.mark.cluster(shards=0, voters=1, hosts=0, max_level=4)
-def test_issuers_wait_for_the_upgrade(cluster: Cluster, issuer: Issuer) -> None:
-    with pytest.raises(ChildProcessError, match="upgrade_unfinished"):
-        trust(cluster, "early", issuer.url)
-    refused(".*upgrade_unfinished", log_in, cluster, issuer.token())

@@ -9,10 +9,9 @@ from unittest import mock
 import pytest
 from fixture.client import StatusError
 from fixture.cluster import ADMIN, SHARDED
-from fixture.waiting import poll, wait_until
+from fixture.waiting import wait_until
 
 # Longer than a leader takes to replace the secret.
-OBSERVATION_SECONDS = 5
 
 
 def run(cluster, *arguments):
@@ -132,22 +131,6 @@ def test_host_returns_to_unknown_voters_with_a_new_secret(cluster, checks, loss)
     with mock.patch.object(cluster, "options", return_value=list(cluster.options(host)) if loss else old_options):
         cluster.start_nodes(host)
     wait_until("it has the secret", lambda: secret(host) == secret(cluster.voters[0]))
-
-
-@pytest.mark.cluster(hosts=1, shards=0, max_level=4)
-def test_secret_stays_while_an_older_release_may_run(cluster, checks):
-    (removed,) = cluster.hosts
-    checks.allow_moves()
-    cluster.kill(removed)
-    response = cluster.client(user=ADMIN).delete(f"/members/{removed.name}")
-    assert "format level 5" in response.headers["Parley-Warning"]
-    assert not poll(lambda: secret(cluster.voters[0]) != secret(removed), OBSERVATION_SECONDS)
-    for node in cluster.voters:
-        cluster.kill(node)
-        options = [option for option in cluster.options(node) if not option.startswith("--max-level")]
-        with mock.patch.object(cluster, "options", return_value=options):
-            cluster.start_nodes(node)
-    wait_until_locked_out(cluster, removed)
 
 
 @pytest.mark.cluster(hosts=1, shards=0)

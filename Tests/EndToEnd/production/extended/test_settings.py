@@ -260,15 +260,3 @@ def test_owner_sees_only_its_namespace(cluster):
         assert status(client, "GET", f"/ns{query}") == 401
     assert status(client, "PATCH", "/ns/team", {"max_bytes": 0}, owner | {"If-Match": "*"}) == 403
     cluster.delete_namespace("team")
-
-
-@pytest.mark.cluster(shards=0, voters=1, hosts=0, max_level=4)
-def test_commands_work_below_level_5(cluster):
-    admin = cluster.client(user=ADMIN)
-    run(cluster, "user", "create", "ann")
-    run(cluster, "user", "grant-role", "ann", "admin")
-    shown = admin.get("/auth/users/ann")
-    assert "ETag" not in shown.headers
-    assert status(admin, "PUT", "/auth/users/ann", shown.json()) == 200
-    assert status(admin, "PUT", "/auth/users/ann", {}, {"If-Match": "*"}) == 409
-    assert status(admin, "PUT", "/auth/users/ann", {"max_token_ttl": "1h"}) == 409

@@ -8,42 +8,16 @@ from fixture.checks import CONNECTIONS_PER_PEER
 from fixture.client import lines
 from fixture.cluster import ADMIN, SHARDED
 from fixture.resources import measure
-from fixture.waiting import wait_until
 
 MAX_DELAY_SECONDS = 0.1
 READ_INTERVAL_SECONDS = 0.02
 RELAYED_CALLS = 60
-CLOSE_STEP_SECONDS = 0.0003
 
 
 def test_peer_connections_do_not_grow_with_shards(cluster, checks):
     for node, usage in measure(cluster.nodes).items():
         count = max(count for peer, count in usage.peer_connections.items() if peer is not node)
         checks.expect(count <= CONNECTIONS_PER_PEER, f"connections per peer: {node.name} has {count}")
-
-
-@pytest.mark.cluster(max_level=4, shards=48, backups=False)
-def test_shards_start_without_channels(cluster):
-    for node in cluster.nodes:
-        assert cluster.client(node).get(f"/ns/{SHARDED}/kv?count").json()["count"] == 0
-    # Each concurrent call needs a connection here, so the final limit on connections does not apply.
-    for node in cluster.nodes:
-        cluster.kill(node)
-
-
-@pytest.mark.cluster(max_level=4, hosts=1, shards=1)
-def test_closed_holds_are_released_without_channels(cluster):
-    relay = next(node for node, usage in measure(cluster.nodes).items() if usage.replicas == 0)
-    client = cluster.client(relay, ADMIN)
-    for number in range(RELAYED_CALLS):
-        client.send("POST", f"/ns/{SHARDED}/locks/lock{number}/acquire?ttl=200s&hold")
-        time.sleep(number * CLOSE_STEP_SECONDS)
-        client.close()
-    # Calls without channels are not ordered, so these round trips only give the earlier ones time to arrive.
-    last = client.post(f"/ns/{SHARDED}/locks/last/acquire").json()
-    client.post(f"/ns/{SHARDED}/locks/last/release?token={last['token']}")
-    wait_until("no lock is held", lambda: not client.get(f"/ns/{SHARDED}/locks").json()["items"])
-    cluster.kill(relay)
 
 
 @pytest.mark.cluster(voters=1, hosts=0)
