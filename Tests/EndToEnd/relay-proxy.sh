@@ -90,6 +90,18 @@ same "a stream that ends by itself is passed on unchanged" "7d0a" "$(call "$A/wa
 same "a hold whose response is frozen has an unknown outcome" 504 "$(status -X POST "$A/locks/fault-mute-hold/acquire?ttl=2s&hold")"
 check "and its lock is free again" within 10 is_free fault-mute-hold
 
+# Calls without a channel are not ordered, so a cancellation may arrive before its request.
+python3 - "$((PORT + 3))" <<'PYTHON'
+import socket, sys, time
+for number in range(60):
+    with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as client:
+        client.sendall(b"POST /ns/one/locks/closed%d/acquire?ttl=200s&hold HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" % number)
+        time.sleep(number * 0.0003)
+PYTHON
+has_no_locks() { [ "$(call "$(url 4)/ns/one/locks" | jq '.items | length')" = 0 ]; }
+sleep 1 # for the last calls
+check "holds that their clients have closed at any moment are released" within 10 has_no_locks
+
 watch 96 "$(url 4)/ns/one/watch"
 signal STOP 3
 within 10 has_ended 96 || true

@@ -2,7 +2,7 @@
 // a separate thread), so the Raft log never contains a usable credential.
 
 import HTTP
-package import Primitives
+import Primitives
 package import Store
 
 /// A write that first needs a password hashed or a token generated.
