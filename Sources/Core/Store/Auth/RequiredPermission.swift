@@ -1,4 +1,4 @@
-public import Primitives
+package import Primitives
 
 // The permissions that each command requires. They are checked when the command is applied, against the
 // grants at that log position. All replicas therefore reach the same decision, and the check cannot be

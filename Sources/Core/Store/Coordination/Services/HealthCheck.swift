@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// The status of a check or an instance, from best to worst.
 package enum HealthStatus: UInt8, StringEnumValue, Comparable {
