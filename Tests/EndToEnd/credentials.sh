@@ -58,6 +58,7 @@ check "a nested lock has its own" parley lock a -- parley lock b -- sh -c 'parle
 same "a nested lock passes on another credential" bob "$(parley lock a -- sh -c 'PARLEY_AUTH_TOKEN=$bob parley elect b -- who-am-i')"
 check "PARLEY_TOKEN alone is an error that names its successor" grep -q 'set PARLEY_AUTH_TOKEN instead' \
     <<<"$(PARLEY_AUTH_TOKEN='' PARLEY_TOKEN=$bob parley get report 2>&1)"
+check "except beside --token-file" env PARLEY_AUTH_TOKEN= PARLEY_TOKEN=x "$PARLEY_BIN" auth --token-file "$WORK/bob"
 same "and no child inherits it" unset "$(PARLEY_TOKEN=$bob parley lease hold --ttl 5s -- sh -c 'echo "${PARLEY_TOKEN-unset}"')"
 
 # Flags reach every kind of child, also in another directory

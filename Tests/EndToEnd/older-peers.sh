@@ -18,6 +18,12 @@ is_refused() { # is_refused NAME FLAG...
     timeout 30 "$PARLEY_BIN" serve --name "$1" --data-dir "$WORK/$1" "${@:2}" </dev/null 2>"$WORK/refusal" || code=$?
     [ "$code" = 1 ] && grep -q "$step" "$WORK/refusal"
 }
+start_host() { # start_host FLAG...
+    "$PARLEY_BIN" serve --name n4 --listen "127.0.0.1:$((PORT + 3))" --data-dir "$WORK/n4" --as host "$@" \
+        </dev/null >>"$WORK/n4.log" 2>&1 &
+    PID[4]=$!
+}
+doctor_names_old_node() { grep -q "n3 runs a release .*$step" <<<"$(call "$(url 1)/doctor"; call "$(url 2)/doctor")"; }
 enable_auth() {
     token=$(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token)
     call -o /dev/null -X PUT "$(url 1)/auth?enabled=true"
@@ -45,6 +51,8 @@ check_release() { # check_release RELEASE LEVEL [FLAG...]: the flags are for the
     put 1 "$namespace/kv/kept" old
     [ "$level" -lt 2 ] || enable_auth
     put 1 /kv/last old
+    PARLEY_AUTH_TOKEN=$token check "$release: nor does one with a token" \
+        is_refused n4 --listen "127.0.0.1:$((PORT + 3))" --join "$(url 1)"
 
     end TERM 1
     before=$(contents)
@@ -73,7 +81,12 @@ check_release() { # check_release RELEASE LEVEL [FLAG...]: the flags are for the
     # A node from before the peer secret fails to authenticate.
     if [ "$level" != 2 ]; then
         check "$release: a stray old node is named" within 30 grep -qs "n3 runs a release .*$step" "$WORK"/n[12].log
+        check "$release: also by the doctor" within 30 doctor_names_old_node
     fi
+    PARLEY_AUTH_TOKEN=$token start_host --join "$(url 3),$(url 1)"
+    check "$release: it keeps no host from joining" within 30 is_ready 4
+    call -o /dev/null -X DELETE "$(url 1)/members/n4"
+    end KILL 4
     end TERM 1
     start 1
     check "$release: it keeps no node from restarting" within 20 is_ready 1
@@ -90,4 +103,14 @@ check_release 78509e5 1
 check_release 41f90cc 2
 check_release c806835 3
 check_release 74077b7 4
+if [ -x "$old" ] && is_release_built 74077b7; then
+    rm -rf "$WORK"/n?*
+    NODES=1 PARLEY_BIN=$old start 1
+    wait_ready
+    PARLEY_BIN=$old start_host --join "$(url 1)"
+    within 30 is_ready 4
+    end TERM 1
+    check "a sole voter is refused beside an old host" is_refused n1 --listen "127.0.0.1:$PORT" --cluster "n1=$(url 1)"
+    end KILL 4
+fi
 check_release 4e1e1e2 4 --max-level 4

@@ -23,6 +23,6 @@ import Testing
                 #"parley_peer_requests_failed_total{peer="voter"} 7"#,
                 #"parley_peer_requests_failed_total{peer="host3"} 0"#,
             ])
-        #expect(lines.count { $0.hasPrefix("parley_peer_") } == 18)
+        #expect(lines.count { $0.hasPrefix("parley_peer_") } == 12)
     }
 }

@@ -53,7 +53,9 @@ extension Environment {
     func authenticated(_ endpoints: [Endpoint], tokenFile: String?, timeout: DurationArgument? = nil)
         throws(CommandFailure) -> [Endpoint]
     {
-        if let problem = removedTokenProblem(variable: { self[$0] }) { throw .usage(problem) }
+        if tokenFile == nil, let problem = removedTokenProblem(variable: { self[$0] }) {
+            throw .usage(problem)
+        }
         if tokenFile == nil, let identityFile {
             let source: TokenSource = try IdentitySources.source(
                 identityFile, binding: binding, at: endpoints, timeout: requestTimeout(timeout))

@@ -12,6 +12,8 @@ package struct MembershipStats: DiagnosticCheck {
         /// The peer has a different history ID (the cluster's random identity): its data comes from another
         /// bootstrap or restore.
         case foreignHistory
+        /// The peer runs a release to which no node speaks.
+        case tooOld(upgradeStep: String)
         /// The peer rejected the query.
         case rejected(status: Int)
         /// The query could not be delivered, for the given reason.
@@ -22,7 +24,7 @@ package struct MembershipStats: DiagnosticCheck {
         var isResponding: Bool {
             switch self {
             case .reported, .rejected: true
-            case .wrongNode, .foreignHistory, .unreachable, .none: false
+            case .wrongNode, .foreignHistory, .tooOld, .unreachable, .none: false
             }
         }
     }
@@ -63,7 +65,7 @@ package struct MembershipStats: DiagnosticCheck {
             switch queryResult {
             case .none, .rejected(status: 403): silence.map { $0 >= .seconds(2) } ?? true
             case .reported, .rejected: false
-            case .wrongNode, .foreignHistory, .unreachable: true
+            case .wrongNode, .foreignHistory, .tooOld, .unreachable: true
             }
         }
     }
@@ -108,6 +110,7 @@ package struct MembershipStats: DiagnosticCheck {
             case .wrongNode: "\(peer.name) could not be queried: a different node responds at \(peer.url)"
             case .foreignHistory:
                 "\(peer.name) could not be queried: its data comes from a different bootstrap or restore"
+            case .tooOld: "\(peer.name) could not be queried: its release is too old"
             case .rejected(status: 403):
                 "\(peer.name) could not be queried: it returned status 403; compare the nodes' "
                     + "--cluster-key-file and TLS settings"
@@ -226,6 +229,11 @@ package struct MembershipStats: DiagnosticCheck {
                     + "aside, and start it again with the --cluster-name of the others and --join.",
                 on: [peer.name], since: since, evidence, effect: quorumImpact,
                 next: "parley doctor --endpoints \(peer.url)")
+        }
+        if case .tooOld(let step) = peer.queryResult {
+            return makeFinding(
+                .wrongNode, "\(peer.name) runs a release before 0.5.0, or with --max-level below 5: \(step).",
+                next: "parley --version  # on \(peer.name)")
         }
         if peer.queryResult == .wrongNode {
             return makeFinding(

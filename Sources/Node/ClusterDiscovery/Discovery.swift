@@ -121,6 +121,15 @@ package final class Discovery: Sendable {
 
     package var seedURLs: [String] { planner.seeds.map(\.url) }
 
+    /// Throws if the node would start among nodes that are too old.
+    package func refuseOlderPeers(at urls: [String]) throws {
+        guard !urls.isEmpty else { return }
+        let keyring: PeerKeyring = try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys)
+        keyring.readSecret(in: configuration.dataDirectory)
+        var probe: PeerProbe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
+        try probe.refuseOlderPeers(at: urls)
+    }
+
     /// Tells a node that this one is back, and requests a newer secret. The status is 0 without a response.
     package func announceReturn(of identity: String, at ownURL: String, to url: String) -> (Int, [UInt8]) {
         var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)

@@ -62,10 +62,9 @@ package struct PeerProbe: ~Copyable {
     }
 
     private mutating func requestView(at url: String, checkpoint: LogIndex?) -> ProbeResult {
-        var call: CurlRequest = viewCall(url, query: checkpoint.map { "?checkpoint=\($0)" } ?? "")
-        if let authorization, seeds.contains(url) { call.headers.append(("Authorization", authorization)) }
+        let call: CurlRequest = viewCall(url, query: checkpoint.map { "?checkpoint=\($0)" } ?? "")
         do throws(CurlError) {
-            let response = try client.perform(call)
+            let response = try client.perform(authorized(call, at: url))
             // An error that names no node comes from a proxy.
             guard response.status < 300 || response.field("parley-node") != nil else {
                 return .unreachable("status \(response.status)")
@@ -81,7 +80,13 @@ package struct PeerProbe: ~Copyable {
 
     /// Returns nil if there is no response.
     mutating func get(_ path: String, at url: String) -> CurlResponse? {
-        try? client.perform(shortCall(url + path))
+        try? client.perform(authorized(shortCall(url + path), at: url))
+    }
+
+    private func authorized(_ call: CurlRequest, at url: String) -> CurlRequest {
+        var call: CurlRequest = call
+        if let authorization, seeds.contains(url) { call.headers.append(("Authorization", authorization)) }
+        return call
     }
 
     mutating func announceReturn(of identity: String, at ownURL: String, to url: String) -> (Int, [UInt8]) {

@@ -39,7 +39,7 @@ public func runNode(
     // Read once, because files that a running node has rejected must not end it at a restart.
     let secrets: TLSCredentials? = try configuration.tls.map(readSecrets)
     try withStartError {
-        try OlderPeers.refuse(at: possiblyOlderPeers(configuration, seeds: discovery.seedURLs), configuration)
+        try discovery.refuseOlderPeers(at: possiblyOlderPeers(configuration, seeds: discovery.seedURLs))
     }
     var isRestart = false
     while true {

@@ -15,7 +15,7 @@ struct OpenedDirectory<D: Disk>: ~Copyable {
     let memberList: MemberList
 }
 
-/// Returns the URLs of the other voters, unless the data directory has a level that excludes older nodes.
+/// Returns the URLs of the peers, voters first, unless the data directory has a level that excludes older nodes.
 /// Writes nothing, so that an older release can still use the directory. Opening it later reports any error.
 func possiblyOlderPeers(_ configuration: NodeConfiguration, seeds: [String]) -> [String] {
     let disk: ReadOnlyDisk = ReadOnlyDisk()
@@ -24,15 +24,16 @@ func possiblyOlderPeers(_ configuration: NodeConfiguration, seeds: [String]) -> 
             disk: disk, path: configuration.dataDirectory)
         return directory.identity == nil ? nil : directory.level
     }
-    func otherVoters() throws -> [String] {
+    func peers() throws -> [String] {
         let opened: OpenedDirectory<ReadOnlyDisk> = try openDataDirectory(
             configuration, disk: disk, seed: 0, now: Clock.now())
         guard !opened.restored.replica.isServing else { return [] }
         let voters: [NodeID] = opened.restored.replica.raft.configuration.voters
-        return opened.memberList.peers.filter { voters.contains($0.id) }.map(\.url)
+        let all: [MemberList.Member] = opened.memberList.peers
+        return (all.filter { voters.contains($0.id) } + all.filter { !voters.contains($0.id) }).map(\.url)
     }
     guard let level = try? recordedLevel() else { return seeds }
-    return OlderPeers.includes(level) ? (try? otherVoters()) ?? seeds : []
+    return OlderPeers.includes(level) ? (try? peers()) ?? seeds : []
 }
 
 /// Opens the configured data directory. The configured members apply only to the first start; afterwards the

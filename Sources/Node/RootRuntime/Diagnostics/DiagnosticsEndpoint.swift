@@ -128,6 +128,10 @@ final class DiagnosticsEndpoint: LoopComponent {
         let range = Self.firstQueryNumber..<Self.firstQueryNumber << 1
         switch event {
         case .responded(let peer, let number, let status, let body) where range.contains(number):
+            guard !validator.withholdsMessages(from: peer) else {
+                recordReply((.tooOld(upgradeStep: OlderPeers.upgradeStep), nil), to: number)
+                break
+            }
             let report = status == 200 ? Report(parsing: body) : nil
             if report != nil, query?.pending[number] != nil, let position = NodePosition(report: body) {
                 query?.positions.append(position)

@@ -125,7 +125,7 @@ public enum FaultFamily: String, CaseIterable, Sendable {
     case littleMemory
     /// Machines get each other's disks.
     case swappedDisks
-    /// A member runs Parley's first release.
+    /// A member runs the previous release.
     case oldRelease
 
     /// Whether only the `scarce` profile uses this family.

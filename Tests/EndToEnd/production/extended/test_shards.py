@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from fixture.checks import CONNECTIONS_PER_PEER
 from fixture.client import lines
-from fixture.cluster import ADMIN, SHARDED
+from fixture.cluster import SHARDED
 from fixture.resources import measure
 
 MAX_DELAY_SECONDS = 0.1
