@@ -86,7 +86,7 @@ package final class PeerValidator: EnvironmentAccess {
 
     /// Whether a peer must get no messages, because release 0.5.0 accepts them whatever its `--max-level` is.
     /// A stray node elsewhere must not cut off the member whose ID it has.
-    package func withholdsMessages(from peer: NodeID) -> Bool {
+    func withholdsMessages(from peer: NodeID) -> Bool {
         isOlder(peer) && olderPeers[peer]?.hasMemberURL == true
     }
 

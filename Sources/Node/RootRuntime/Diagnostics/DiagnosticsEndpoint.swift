@@ -128,7 +128,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         let range = Self.firstQueryNumber..<Self.firstQueryNumber << 1
         switch event {
         case .responded(let peer, let number, let status, let body) where range.contains(number):
-            guard !validator.withholdsMessages(from: peer) else {
+            guard !validator.isOlder(peer) else {
                 recordReply((.tooOld(upgradeStep: OlderPeers.upgradeStep), nil), to: number)
                 break
             }
