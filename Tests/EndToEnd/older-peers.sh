@@ -84,7 +84,7 @@ check_release() { # check_release RELEASE LEVEL [FLAG...]: the flags are for the
         check "$release: also by the doctor" within 30 doctor_names_old_node
     fi
     PARLEY_AUTH_TOKEN=$token start_host --join "$(url 1),$(url 3)"
-    check "$release: it keeps no host from joining" within 30 is_ready 4
+    check "$release: it keeps no host from joining" within 30 put 4 /kv/host new
     call -o /dev/null -X DELETE "$(url 1)/members/n4"
     end KILL 4
     end TERM 1

@@ -15,7 +15,7 @@ struct OpenedDirectory<D: Disk>: ~Copyable {
     let memberList: MemberList
 }
 
-/// Returns the URLs of the peers, voters first, unless the data directory has a level that excludes older nodes.
+/// Returns the URLs of the peers, voters first, unless the directory has a level that excludes older nodes.
 /// Writes nothing, so that an older release can still use the directory. Opening it later reports any error.
 func possiblyOlderPeers(_ configuration: NodeConfiguration, seeds: [String]) -> [String] {
     let disk: ReadOnlyDisk = ReadOnlyDisk()
