@@ -176,13 +176,14 @@ final class ChannelServer {
         throws(ByteReaderError)
     {
         guard var request = stream.partialRequest.take() else { throw .malformed }
-        let count: Int = request.body.count + bytes.count
+        let count: Int = stream.partialBody.count + bytes.count
         guard count <= Self.maxBodyBytes else { throw .malformed }
         guard reserve(count, isComplete: isLast, for: stream) else {
             return reject(stream, "it receives too many large requests at a time")
         }
-        request.body += bytes
+        stream.partialBody += bytes
         guard isLast else { return stream.partialRequest = request }
+        request.body = exchange(&stream.partialBody, with: [])
         request.reservation = stream.memory.token
         stream.state = .waiting
         events.append(.request(streams.insert(stream, newSlot: newSlot), request))
@@ -284,6 +285,7 @@ final class ChannelServer {
         stream.channel.streams[stream.response.number] = nil
         stream.channel.frames.discard(stream.response)
         stream.partialRequest = nil
+        stream.partialBody = []
         stream.memory.release()
         count(stream.channel)
     }

@@ -45,6 +45,8 @@ final class ChannelStream {
     /// Nil until the request is complete.
     var id: ConnectionID?
     var partialRequest: Request?
+    /// Apart from the request, whose `body` has an observer and so is copied by every change.
+    var partialBody: [UInt8] = []
     /// The request's body, from its first frame until the response begins.
     var memory: Reservation = Reservation()
     /// Set if another event loop serves the request.
