@@ -32,7 +32,9 @@ struct LogMetadata {
 
     /// Returns the state for a trailer. A lost tail takes the place of the last position.
     func promise(lostTail: LogPosition?) -> Promise {
-        Promise(last: lostTail ?? terms.last, term: hardState?.term ?? .zero, vote: hardState?.vote)
+        var vote: NodeID? = hardState?.vote
+        if isPlanted(.voteNotWritten) { vote = nil }
+        return Promise(last: lostTail ?? terms.last, term: hardState?.term ?? .zero, vote: vote)
     }
 
     /// Records an entry, replacing those at its index and above.
