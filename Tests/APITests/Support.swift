@@ -118,7 +118,7 @@ struct Fixture {
         _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
     ) throws -> HTTP.Response {
         var plan = try write(method, target, fields, body: body)
-        plan = plan.warningOfTakeover(in: keyspace) ?? plan
+        plan = plan.fallback(in: keyspace) ?? plan
         let outcome = apply(
             plan.operation(at: keyspace.revision),
             idempotencyKey: plan.idempotencyKey)
@@ -148,7 +148,7 @@ struct Fixture {
                 #expect(response.status == 200 && render().body == response.body)
             }
             return response
-        case .pending(_, let render): return render()
+        case .pending(_, let render), .large(_, let render): return render()
         case .wait, .offload: return nil
         case .stream(var response, var lines):
             while let part = lines.next(atLeast: 64) { response.body += part }

@@ -31,6 +31,16 @@ import Testing
                 + #""create_revision":2,"version":2}],"more":true}}]}"# + "\n")
     }
 
+    @Test func `a large response states its size, with escapes, before it is rendered`() throws {
+        var fixture = Fixture()
+        fixture.put("a", String(repeating: "\u{1}", count: 600_000))
+        let plan = try write(.post, "/txn", [:], body: #"{"then":[{"delete":{"key":"a","prev":true}}]}"#)
+        let outcome = fixture.apply(plan.operation(at: fixture.keyspace.revision))
+        let bytes = try #require(api.largeResponseBytes(of: outcome))
+        let response = api.render(write: plan, outcome: outcome, context: fixture.context)
+        #expect(bytes > 3_600_000 && abs(bytes - response.body.count) < 200)
+    }
+
     @Test func `failed guards without an else branch return 412 with the actual values`() throws {
         var fixture = Fixture()
         fixture.put("a", "1")

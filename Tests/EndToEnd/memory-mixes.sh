@@ -15,9 +15,8 @@ measure() { python3 -B "$(dirname "$0")/overload/memory_mixes.py" "$@" >"$WORK/r
 mixes() { # mixes THREADS plain|tls [MIX...]
     check "the run with $1 threads, $2" measure "$@"
     while read -r result; do
-        # Version 1 of cgroups kills no process for its sockets, but version 2 does. Their peak is not checked, because the
-        # kernel accepts a burst of uploads before the node can reject them.
-        same "$result" true "$(jq '.killed == [] and (.median_with_sockets_mib | max) <= 256 and .failure_afterwards == null and
+        # Version 1 of cgroups kills no process for its sockets, but version 2 does.
+        same "$result" true "$(jq '.killed == [] and (.peak_with_sockets_mib | max) <= 256 and .failure_afterwards == null and
             (.small | length > 0 and all(keys[]; . == "200" or . == "201"))' <<<"$result")"
     done <"$WORK/results"
 }
@@ -27,5 +26,5 @@ if [ $# -gt 0 ]; then
 fi
 mixes 4 plain
 mixes 1 plain default/ relayed-shards/ etcd/ consul/ everything/
-mixes 4 tls default/values default/uploads shards/exports relayed/values etcd/reads everything/
+mixes 4 tls default/values default/uploads shards/exports relayed/values etcd/reads idle/ everything/
 mixes 1 tls everything/

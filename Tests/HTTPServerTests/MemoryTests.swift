@@ -24,6 +24,15 @@ import Testing
         #expect(server.reaches { _ in server.buffers.requests.used == 0 })
     }
 
+    @Test func `without memory for a connection, a client is rejected, but a peer is served`() throws {
+        let server = try TestServer(reserve: .init { $0.hasPathPrefix("/peer") })
+        server.buffers.connections.limit = 0
+        let (client, peer) = (try Client(server), try Client(server))
+        client.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n")
+        peer.send("GET /peer HTTP/1.1\r\nHost: x\r\n\r\n")
+        #expect(status(client) == "HTTP/1.1 503" && status(peer) == "HTTP/1.1 200")
+    }
+
     @Test func `without memory, a large body is rejected unread, but small ones and peers are served`() throws
     {
         let server = try TestServer(reserve: .init { $0.hasPathPrefix("/peer") })

@@ -52,6 +52,12 @@ package struct MemoryBudget: Sendable, Equatable {
     /// Returns the limit on the bodies of clients' requests, and likewise on the pages of merged lists.
     package func requestLimit(using used: Int) -> Int { max(limit / 16, 4 << 20, (full - used) / 5) }
 
+    /// Returns the limit on the memory of connections, given that of the replicas' state.
+    package func connectionLimit(using used: Int) -> Int { max(limit / 8, (full - used) / 2) }
+
+    /// Returns the size that a connection's receive buffer in the kernel has until the node reads from it.
+    package func receiveBuffer(connections: Int) -> Int { max(8 << 10, limit / 4 / connections) }
+
     /// Returns the size of the largest import or merged list, of which up to three copies exist.
     package func largestRequest(using used: Int) -> Int { (critical - used) / 3 }
 

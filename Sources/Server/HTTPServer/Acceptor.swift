@@ -44,6 +44,8 @@ final class Acceptor {
         resumesAt = .never
     }
 
+    func setInitialReceiveBuffer(to bytes: Int) { listener.setInitialReceiveBuffer(to: bytes) }
+
     /// Stops new TCP handshakes from starting.
     func dropNewConnections() { listener.dropNewConnections() }
 

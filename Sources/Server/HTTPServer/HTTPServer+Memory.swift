@@ -14,6 +14,29 @@ extension HTTPServer {
         .milliseconds(10), .milliseconds(500)
     )
 
+    // MARK: Connections
+
+    /// Linux's default size of a receive buffer.
+    static let usualReceiveBuffer: Int = 128 << 10
+    /// The measured memory of an idle connection, and what its sessions add.
+    private static let sessionBytes: (http: Int, tls: Int, http2: Int) = (3 << 10, 18 << 10, 14 << 10)
+
+    /// Makes new connections start with a receive buffer of at most this size. The kernel fills it before the
+    /// node can reject a request, and enlarges it only as the node reads.
+    public mutating func limitReceiveBuffers(to bytes: Int) {
+        receiveBufferBytes = min(bytes, Self.usualReceiveBuffer)
+        if bytes < Self.usualReceiveBuffer { acceptor?.setInitialReceiveBuffer(to: bytes) }
+    }
+
+    /// Reserves the memory of a new connection, as if it used every protocol that the port offers.
+    func reserveSession(for address: String) -> Reservation? {
+        let bytes: Int =
+            receiveBufferBytes + Self.sessionBytes.http + (handshakes == nil ? 0 : Self.sessionBytes.tls)
+            + (limits.tunnelsHTTP2 ? Self.sessionBytes.http2 : 0)
+        var session: Reservation = Reservation()
+        return session.resize(to: bytes, in: buffers.connections, for: address.hashValue) ? session : nil
+    }
+
     // MARK: Input
 
     /// Reserves what the parser has just learnt of: a body's whole length as soon as the head declares it.

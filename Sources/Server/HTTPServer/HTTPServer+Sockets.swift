@@ -235,17 +235,21 @@ extension HTTPServer {
             let socket = acceptor.accept(at: tickContext.now, on: poller, rejected: &counters.rejected)
             guard let socket else { return }
             counters.accepted += 1
-            let isReserved = table.count - reserved.count >= maxConnections
+            var address = SocketAddress(connectedTo: socket)?.host ?? ""
+            // A dual-stack socket reports an IPv4 client as an IPv4-mapped address.
+            if address.hasPrefix("::ffff:"), address.contains(".") { address.removeFirst("::ffff:".count) }
+            let session: Reservation? =
+                table.count - reserved.count < maxConnections ? reserveSession(for: address) : nil
+            let isReserved: Bool = session == nil
             guard !isReserved || reserved.count < reserve.slots || dropUnproven() else {
                 counters.rejected += 1
                 counters.closed += 1
                 continue
             }
-            var address = SocketAddress(connectedTo: socket)?.host ?? ""
-            // A dual-stack socket reports an IPv4 client as an IPv4-mapped address.
-            if address.hasPrefix("::ffff:"), address.contains(".") { address.removeFirst("::ffff:".count) }
             var connectionInfo = ConnectionInfo(address: address)
-            connectionInfo.isScarce = maxConnections - table.count <= maxConnections / Self.scarceDivisor
+            connectionInfo.isScarce =
+                maxConnections - table.count <= maxConnections / Self.scarceDivisor
+                || !buffers.connections.hasSpare
             // Serving clients that have given up would make those behind them time out too.
             let isAbandoned: Bool = isBehind && socket.isAbandoned(after: Self.abandonedAfter)
             let http =
@@ -256,7 +260,9 @@ extension HTTPServer {
                 Slot(socket: socket, http: http, connectionInfo: connectionInfo, accounts: accounts))
             let index: Int = Int(id.slot)
             table[index].isAbandoned = isAbandoned
-            if isReserved {
+            if let session {
+                table[index].memory.session = session
+            } else {
                 table[index].reserved = .unproven
                 reserved.append(UInt32(index))
             }

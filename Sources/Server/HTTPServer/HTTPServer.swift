@@ -101,6 +101,8 @@ public struct HTTPServer: ~Copyable {
     var movedInput: (waiting: [Reservation], taken: [Reservation]) = ([], [])
     /// The memory for input and output, on all threads. Several servers can share it.
     public let buffers: BufferBudget
+    /// What the kernel may receive for a new connection.
+    var receiveBufferBytes: Int = HTTPServer.usualReceiveBuffer
     /// The connections on I/O threads; nil without such threads.
     var remote: RemoteConnections?
     var movesTunnels: Bool = false

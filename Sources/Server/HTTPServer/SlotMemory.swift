@@ -3,6 +3,8 @@ import Reservations
 
 /// A connection's reservations. They end with it, on whichever thread it is then.
 struct SlotMemory {
+    /// The connection itself; empty in a reserved slot.
+    var session: Reservation = Reservation()
     /// The request that is arriving, or waits for its response.
     var request: Reservation = Reservation()
     /// The input that is not parsed yet: a long head, or pipelined requests.

@@ -59,6 +59,17 @@ public struct TCPListener: ~Copyable, Sendable {
         _ = parley_drop_newcomers(descriptor.number)
     }
 
+    /// Sets the receive buffer with which connections start. Before Linux 5.14 it does nothing, because the
+    /// buffer could then never grow.
+    public func setInitialReceiveBuffer(to bytes: Int) {
+        // `SO_BUF_LOCK`, which older headers lack.
+        let lockedBuffers: Int32 = 72
+        guard (try? setOption(descriptor.number, SOL_SOCKET, lockedBuffers, 0)) != nil else { return }
+        // The kernel doubles the value.
+        try? setOption(descriptor.number, SOL_SOCKET, SO_RCVBUF, Int32(bytes / 2))
+        try? setOption(descriptor.number, SOL_SOCKET, lockedBuffers, 0)
+    }
+
     /// The connections that wait to be accepted. Zero if the kernel does not report it.
     public var pendingCount: Int {
         // For a listener, Linux reports the length of its queue in this field.

@@ -3,6 +3,8 @@
 /// A request needs the pools in the order in which they are declared, and never waits for an earlier one.
 /// So the holders of one pool can always finish, however full those before it are.
 public final class BufferBudget: Sendable {
+    /// What a connection takes before it carries a request: its receive buffer, TLS and HTTP/2 sessions.
+    public let connections: BufferPool = BufferPool()
     /// The bodies and pipelined input of clients, from their first byte until their response.
     public let requests: BufferPool = BufferPool()
     /// The Raft messages and snapshots that are arriving. No client can take this memory.

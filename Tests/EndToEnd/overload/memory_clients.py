@@ -71,7 +71,11 @@ class Crowd(contextlib.ExitStack):
             client.settimeout(20)
             client.connect(("127.0.0.1", port))
             if self.tls:
-                client = self.enter_context(self.tls.wrap_socket(client, server_hostname="127.0.0.1"))
+                try:
+                    client = self.enter_context(self.tls.wrap_socket(client, server_hostname="127.0.0.1"))
+                except (ConnectionError, ssl.SSLEOFError):
+                    # A node without memory for the session may close the connection.
+                    continue
             client.setblocking(False)
             self.unsent[client] = memoryview(data)
             if reads:

@@ -7,7 +7,6 @@ import contextlib
 import json
 import os
 import signal
-import statistics
 import sys
 import threading
 import time
@@ -127,6 +126,11 @@ def etcd_uploads(cluster: ConfinedCluster, crowd: Crowd) -> None:
     crowd.add(100, port, gateway[:-1])
 
 
+def sessions(cluster: ConfinedCluster, crowd: Crowd) -> None:
+    crowd.add(6_000, cluster.etcd[0], grpc_calls("KV/Range", field(1, b"quiet"), 1))
+    crowd.add(6_000, cluster.native[0], request("GET", "/kv/quiet"))
+
+
 def consul(cluster: ConfinedCluster, crowd: Crowd) -> None:
     port: int = cluster.consul[0]
     put: bytes = request("PUT", "/v1/kv/small?cas=0", VALUE[:500_000])
@@ -156,6 +160,7 @@ def everything(cluster: ConfinedCluster, crowd: Crowd) -> None:
         MIXES[name](cluster, crowd)
 
 
+MIXES["idle/sessions"] = sessions
 MIXES["everything/at-once"] = everything
 
 
@@ -198,7 +203,7 @@ def run(name: str, threads: int, has_tls: bool) -> dict[str, object]:
         cluster.start()
         cluster.populate()
         # Small requests are served even from the crowd's address, unless the crowd floods the node with small ones.
-        source: str = "127.0.0.2" if name.endswith(("/streams", "/pipelines")) else "127.0.0.1"
+        source: str = "127.0.0.2" if name.endswith(("/streams", "/pipelines", "/sessions")) else "127.0.0.1"
         quiet: threading.Thread = threading.Thread(target=send_small_requests, args=(cluster, source, stop, small), daemon=True)
         with Crowd(cluster.tls) as crowd, contextlib.suppress(ConnectionError):
             MIXES[name](cluster, crowd)
@@ -213,7 +218,6 @@ def run(name: str, threads: int, has_tls: bool) -> dict[str, object]:
             "killed": [number for number, node in enumerate(cluster.nodes) if node.poll() is not None],
             "peak_mib": [max(process for process, _ in series) for series in samples],
             "peak_with_sockets_mib": [max(map(sum, series)) for series in samples],
-            "median_with_sockets_mib": [statistics.median_high(map(sum, series)) for series in samples],
             "small": small,
             "readers": readers,
             "failure_afterwards": failure,

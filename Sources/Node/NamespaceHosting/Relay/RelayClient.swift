@@ -10,6 +10,7 @@ import PeerTransport
 import Platform
 import Primitives
 import ReplicaRuntime
+import Reservations
 import RootRuntime
 import Store
 
@@ -31,7 +32,8 @@ final class RelayClient: EnvironmentAccess {
     let peers: PeerClient
     let selector: ReplicaSelector
     private let maxCalls: Int
-    private let maxTransfers: Int
+    /// The memory of the calls that have a connection of their own, including their responses' first windows.
+    private var transferMemory: Reservation = Reservation()
     private let descriptorLimit = ProcessLimits.raiseDescriptorLimit(0)
     private let processID = Entropy.seed()
     private var template: (keyringVersion: Int, value: RequestTemplate)?
@@ -54,9 +56,6 @@ final class RelayClient: EnvironmentAccess {
         peers = root.process.peers
         selector = ReplicaSelector(root: root, host: host, health: health)
         maxCalls = environment.memoryBudget.limit / Self.callBytes
-        maxTransfers = max(
-            Self.minTransfers,
-            min(root.configuration.httpMaxConnections, environment.memoryBudget.limit / Self.transferBytes))
         root.transport.limitRelayedRequests(to: maxCalls)
     }
 
@@ -70,6 +69,16 @@ final class RelayClient: EnvironmentAccess {
         let limit: Int = peers.transferCount >= Self.minTransfers ? min(maxTransfers, free) : maxCalls
         return shares.hasRoom(for: owner, isLongLived: isLongLived, limit: limit)
             || !isLongLived && calls.count < limit && isLeaseTraffic()
+    }
+
+    private var maxTransfers: Int {
+        let pool: BufferPool = root.transport.buffers.connections
+        let affordable: Int = (pool.limit / 4 * 3 - pool.used + transferMemory.bytes) / Self.transferBytes
+        return max(Self.minTransfers, min(root.configuration.httpMaxConnections, affordable))
+    }
+
+    private func countTransfers() {
+        transferMemory.hold(peers.transferCount * Self.transferBytes, in: root.transport.buffers.connections)
     }
 
     func owner(of handle: RequestHandle, in group: String) -> RelayShares.Owner {
@@ -174,6 +183,7 @@ final class RelayClient: EnvironmentAccess {
             cluster: memberList.cluster, recipient: node, id: .init(process: processID, number: number),
             content: content, isMonitored: isMonitored)
         if content != nil { callsByNode[node, default: 0] += 1 }
+        defer { countTransfers() }
         return peers.start(
             currentTemplate(), body: message.encode(), to: node, as: trafficClass,
             content == nil ? Self.noticeDelivery : .parts, handler: handler)
@@ -201,6 +211,7 @@ final class RelayClient: EnvironmentAccess {
         if let ended { shares.add(-1, for: ended.owner) }
         waiting[number] = nil
         guard let (node, call) = attempt else { return }
+        defer { countTransfers() }
         callsByNode[node] = callsByNode[node].flatMap { $0 > 1 ? $0 - 1 : nil }
         if callsByNode[node] == nil { nodeStates[node] = nil }
         if !clientClosed, ended?.keepsResources == true, peers.isTransfer(call) {

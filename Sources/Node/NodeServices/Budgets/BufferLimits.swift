@@ -7,6 +7,7 @@ extension BufferBudget {
     package func setLimits(within budget: MemoryBudget, used: Int, state: Int) {
         // Memory is reserved before it is allocated, which must not raise its own limit.
         func others(_ buffered: Int) -> Int { max(used - buffered, min(used, state)) }
+        connections.limit = budget.connectionLimit(using: state)
         let beside: Int = others(responses.used)
         responses.limit = budget.responseLimit(using: beside)
         for pool in [requests, merges] {

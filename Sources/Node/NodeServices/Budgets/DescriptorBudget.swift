@@ -99,7 +99,7 @@ package func makeServer(
     }
     let buffers: BufferBudget = BufferBudget()
     buffers.setLimits(within: configuration.memory, used: Memory.used(), state: 0)
-    return try HTTPServer(
+    var server: HTTPServer = try HTTPServer(
         listeningOn: configuration.listen, limits: limits,
         maxConnections: max(1, budget.clientConnections / ports),
         reserve: .init(slots: DescriptorBudget.peerConnections) {
@@ -108,6 +108,8 @@ package func makeServer(
             return $0.hasPathPrefix("/peer/") && !$0.path.elementsEqual(RelayMessage.path.utf8)
         },
         name: "parley/\(parleyVersion)", buffers: buffers, handshakes: handshakes, admission: admission.admit)
+    server.limitReceiveBuffers(to: configuration.receiveBuffer)
+    return server
 }
 
 /// Returns the transport's limits, with as many idle connections as the descriptor limit allows.
@@ -120,6 +122,11 @@ package func peerLimits(_ configuration: NodeConfiguration) -> PeerLimits {
 }
 
 extension NodeConfiguration {
+    /// The size with which a connection's receive buffer starts.
+    var receiveBuffer: Int {
+        memory.receiveBuffer(connections: httpMaxConnections * (1 + etcdPorts.count + consulPorts.count))
+    }
+
     /// The descriptors of the DNS port and the I/O threads.
     package var optionalDescriptors: Int { (dnsPort == nil ? 0 : DNSPort.maxConnections) + threadDescriptors }
 

@@ -42,11 +42,12 @@ package final class APISocket: @unchecked Sendable {
             let handshakes = try secrets.map {
                 try HandshakeWorker($0, offersHTTP2: kind == .etcd) { report(.warning($0)) }
             }
-            let server = try HTTPServer(
+            var server = try HTTPServer(
                 listeningOn: port.listen, limits: limits, maxConnections: maxConnections,
                 reserve: .init(slots: 4),
                 name: "parley/\(parleyVersion)", tag: kind.rawValue + UInt8(index),
                 buffers: buffers, handshakes: handshakes)
+            server.limitReceiveBuffers(to: configuration.receiveBuffer)
             return APISocket(port, server)
         }
     }

@@ -224,6 +224,15 @@ final class ReadHandler: LoopComponent {
             deliver(.response(render()), to: plan, on: handle)
         case .pending(let bytes, let render):
             responder.send(handle, status: 200, PendingResponse(bodyBytes: bytes, render: render))
+        case .large(let bytes, let render):
+            guard let ticket = inFlight.last(on: handle) else { return }
+            guard let work = buffers.rendering(of: bytes, render) else {
+                let detail: String = "the response has \(bytes) bytes, for which this node lacks the memory"
+                return responder.reject(handle, .overloaded, plan.traits, detail: detail)
+            }
+            calls.offload(queueable(ticket, plan, on: handle), work) { [self] in
+                sendLarge($0, of: ticket, on: handle)
+            }
         case .stream(let head, let lines):
             permissions.recordVisibleKeys(of: plan, on: handle)
             responder.sendInParts(handle, head, .lines(lines))

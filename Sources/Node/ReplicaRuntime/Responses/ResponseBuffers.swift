@@ -1,4 +1,5 @@
 import Admission
+import HTTP
 import NodeServices
 import Primitives
 import Reservations
@@ -68,6 +69,12 @@ package final class ResponseBuffers: LoopComponent {
     /// reads keep working.
     func mayBuffer(_ count: Int, on handle: RequestHandle) -> Bool {
         transport.outputCount(of: handle) + count <= Self.smallOutput || !memory.buffers.responses.isFull
+    }
+
+    /// Returns the work that renders a large response once its memory is reserved; nil if it can never fit.
+    func rendering(of bytes: Int, _ render: @escaping @Sendable () -> Response) -> PoolWork<Response>? {
+        // A growing buffer exists twice while it is copied.
+        bytes <= limit ? PoolWork(responseBytes: min(2 * bytes, limit)) { render } : nil
     }
 
     /// Sends the next chunk of each large body whose client has read most of the previous one.

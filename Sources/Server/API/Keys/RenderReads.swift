@@ -13,6 +13,8 @@ public enum ReadResult: Sendable {
     case response(HTTP.Response)
     /// A response with status 200 and a body of about `bytes`, which any thread can render.
     case pending(bytes: Int, render: @Sendable () -> HTTP.Response)
+    /// A response with status 200 and a body of about `bytes`, for which memory must be reserved first.
+    case large(bytes: Int, render: @Sendable () -> HTTP.Response)
     /// A response head, and a listing that produces the body in chunks.
     indirect case stream(HTTP.Response, RangeLines)
     /// A response head, and a watch that produces the body.
@@ -40,12 +42,14 @@ extension HTTPAPI {
             return render(plan, at: at, keyspace: keyspace, context: context, isFinal: isFinal)
         }
         let canWait = plan.wait != nil && !isFinal
-        // If the client has seen a revision that this cluster never reached, the cluster was restored or
-        // recreated, so reject the read. Server-sent event streams report that error inside the stream
-        // instead.
-        if !plan.traits.flags.contains(.events),
-            let problem = Self.otherHistory(than: plan.knownRevision, keyspace.revision, context)
+        if case .watch(let query) = plan.target,
+            let result = rejection(of: query.position, in: keyspace, traits: plan.traits, context: context)
         {
+            return result
+        }
+        // If the client has seen a revision that this cluster never reached, the cluster was restored or
+        // recreated, so reject the read.
+        if let problem = Self.otherHistory(than: plan.knownRevision, keyspace.revision, context) {
             return .response(self.problem(problem, traits: plan.traits, context: context))
         }
         switch plan.target {
@@ -59,8 +63,7 @@ extension HTTPAPI {
             guard context.isOffloaded || keyspace.countKeys(transaction, upTo: limit) <= limit else {
                 return .offload
             }
-            return .response(
-                render(transaction, keyspace: keyspace, traits: plan.traits, context: context))
+            return render(transaction, keyspace: keyspace, traits: plan.traits, context: context)
         case .request(let name, let shown):
             return .response(
                 render(name, displayID: shown, keyspace: keyspace, traits: plan.traits, context: context))
@@ -109,8 +112,9 @@ extension HTTPAPI {
         if !isModified && canWait { return .wait }
         let revision = query.revision ?? keyspace.revision
         guard let row else {
-            let problem = Problem(.keyNotFound, "there is no key '\(readable(query.key))'")
+            let missing = Problem(.keyNotFound, "there is no key '\(readable(query.key))'")
                 .with("key", .bytes(query.key))
+            let problem: Problem = suggestingList(missing, forMissing: query.key)
             return .response(self.problem(problem, traits: traits, context: context))
         }
         if !isModified {

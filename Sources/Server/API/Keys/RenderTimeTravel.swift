@@ -28,7 +28,7 @@ extension HTTPAPI {
         }
         switch render(read: plan, keyspace: keyspace, context: context, isFinal: isFinal) {
         case .response(let response): return .response(addingRevisionTime(response))
-        case .pending(_, let render): return .response(addingRevisionTime(render()))
+        case .pending(_, let render), .large(_, let render): return .response(addingRevisionTime(render()))
         case .stream(let head, let lines): return .stream(addingRevisionTime(head), lines)
         case .wait: return .wait
         case .offload: return .offload

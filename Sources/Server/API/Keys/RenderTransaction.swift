@@ -156,6 +156,8 @@ extension HTTPAPI {
             case .overflow: description = "the value would overflow a 64-bit integer"
             case .queue(let rejection): return Self.problem(rejection).with("field", .text(field))
             case .full: return Self.problem(CoordinationRejection.full).with("field", .text(field))
+            case .lockedBySession:
+                return Self.problem(CoordinationRejection.lockedBySession).with("field", .text(field))
             case .leaseNotFound(let id):
                 return Self.problem(CoordinationRejection.leaseNotFound(id)).with("field", .text(field))
             }
@@ -191,20 +193,25 @@ extension HTTPAPI {
     func render(
         _ transaction: Transaction, keyspace: Keyspace, traits: RequestTraits,
         context: ResponseContext
-    ) -> HTTP.Response {
+    ) -> ReadResult {
         switch keyspace.evaluate(transaction) {
         case .transaction(let outcome, let revision):
-            return json(revision: keyspace.revision, traits: traits, context: context) { json in
-                json.beginObject()
-                write(outcome, of: transaction, revision: revision, to: &json)
-                json.endObject()
+            let render: @Sendable () -> HTTP.Response = { [current = keyspace.revision] in
+                json(revision: current, traits: traits, context: context) { json in
+                    json.beginObject()
+                    write(outcome, of: transaction, revision: revision, to: &json)
+                    json.endObject()
+                }
             }
+            guard let bytes = largeResponseBytes(of: outcome) else { return .response(render()) }
+            return .large(bytes: bytes, render: render)
         case .rejected(.transaction(let rejection)):
-            return problem(Self.problem(rejection, of: transaction), traits: traits, context: context)
+            return .response(
+                problem(Self.problem(rejection, of: transaction), traits: traits, context: context))
         case .rejected(.coordination(let rejection)):
-            return problem(Self.problem(rejection), traits: traits, context: context)
+            return .response(problem(Self.problem(rejection), traits: traits, context: context))
         default:
-            return problem(.internal, traits: traits, context: context)
+            return .response(problem(.internal, traits: traits, context: context))
         }
     }
 }

@@ -2,7 +2,7 @@
 
 package import Admission
 import Primitives
-import Store
+package import Store
 
 extension Array {
     /// Returns the longest prefix whose total size is at most `bytes`. The prefix always includes the first
@@ -34,10 +34,13 @@ extension Row {
     func responseBytes(withValue hasValue: Bool = true, countsEscapes: Bool) -> Int {
         let bytes: Int = responseBytes(withValue: hasValue)
         guard hasValue, countsEscapes, valueCount > Self.maxUnscannedBytes else { return bytes }
-        let controls: Int = unsafe withValue { value in
-            unsafe value.reduce(0) { $0 &+ ($1 < 0x20 && $1 != 0x0A && $1 != 0x09 ? 1 : 0) }
-        }
-        return bytes + controls * (Self.escapedBytes - 1)
+        return bytes + (unsafe withValue(Self.bytesOfEscapes))
+    }
+
+    /// Returns by how much a value grows in JSON.
+    fileprivate static func bytesOfEscapes(in value: UnsafeRawBufferPointer) -> Int {
+        let controls: Int = unsafe value.reduce(0) { $0 &+ ($1 < 0x20 && $1 != 0x0A && $1 != 0x09 ? 1 : 0) }
+        return controls * (escapedBytes - 1)
     }
 
     /// The row's approximate size in a response, in bytes.
@@ -104,9 +107,41 @@ extension ReadPlan {
     }
 }
 
+extension HTTPAPI {
+    /// Returns the size of a transaction's response if it is too large to render on the event loop, and
+    /// without reserving its memory.
+    package func largeResponseBytes(of outcome: Outcome) -> Int? {
+        switch outcome {
+        case .transaction(let result, _): largeResponseBytes(of: result)
+        case .replayed(let first, _): largeResponseBytes(of: first)
+        default: nil
+        }
+    }
+
+    func largeResponseBytes(of outcome: TransactionOutcome) -> Int? {
+        let bytes: Int = outcome.sumOfItems { 100 + $0.key.count + $0.valueCount }
+        guard bytes > settings.limits.maxInlineBytes || outcome.listedCount > settings.limits.maxInlineKeys
+        else { return nil }
+        return bytes + outcome.sumOfItems { unsafe $0.value.withUnsafeBytes(Row.bytesOfEscapes) }
+    }
+}
+
 extension TransactionOutcome {
+    /// Adds up a measure of the items that the response shows.
+    fileprivate func sumOfItems(_ measure: (Item) -> Int) -> Int {
+        results.reduce(0) { sum, result in
+            switch result {
+            case .item(let item), .wrote(.deleted(_, _, let item)): sum + (item.map(measure) ?? 0)
+            case .wrote(.put(let put)): sum + (put.previous.map(measure) ?? 0)
+            case .items(let items, _): items.reduce(sum) { $0 + measure($1) }
+            case .transaction(let nested): sum + nested.sumOfItems(measure)
+            case .wrote: sum
+            }
+        }
+    }
+
     /// The number of keys that the transaction's lists have returned.
-    package var listedCount: Int {
+    fileprivate var listedCount: Int {
         results.reduce(0) { count, result in
             switch result {
             case .items(let items, _): count + items.count
