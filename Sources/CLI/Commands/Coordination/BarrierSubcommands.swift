@@ -11,7 +11,7 @@ struct BarrierSubcommand: ParsableCommand {
               parley barrier arrive start --member w1 --parties 3 --wait 60s && ./start-work
 
             arrive and leave exit with 1 if the wait times out before all parties are there. The arrival \
-            stays recorded, and arriving again as the same member resumes the wait.
+            is then withdrawn. Only with --lease and without --wait does it stay, for as long as the lease.
             """,
         subcommands: [
             Arrive.self, Leave.self, Show.self, Configure.self, Reset.self, Remove.self,
@@ -32,7 +32,9 @@ struct BarrierSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            var query = [("member", member)] + durationQueryItems(("wait", wait))
+            // Only a wait that ends withdraws the arrival, which must not outlive a failed command.
+            let milliseconds: Int64 = max(wait?.span.milliseconds ?? 0, lease == nil ? 1 : 0)
+            var query: [(String, String)] = [("member", member), ("wait", "\(milliseconds)ms")]
             if let parties { query.append(("parties", "\(parties)")) }
             if let lease { query.append(("lease", lease)) }
             try waitAtBarrier(

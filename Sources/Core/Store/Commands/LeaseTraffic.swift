@@ -12,7 +12,7 @@ package enum LeaseTraffic {
         HeartbeatTask.code, ReportTaskProgress.code, CompleteTask.code, FailTask.code, ReleaseTask.code,
         HeartbeatPart.code, CompletePart.code, FailPart.code, ReleasePart.code,
         SyncGroup.code, LeaveGroup.code, ReleaseMembership.code, RemoveWorker.code, RemoveParticipant.code,
-        UpdateCheck.code, DeregisterInstance.code,
+        UpdateCheck.code, DeregisterInstance.code, RenewWaiters.code, SyncMembership.code, RevokeWorker.code,
     ]
 
     /// Whether an operation only keeps or releases something that its client holds.
@@ -69,7 +69,7 @@ package enum LeaseTraffic {
             return holds(for: JoinGroup.self) { $1.groupMember($0.worker, of: $0.group) != nil }
         case ClaimMembership.code:
             return holds(for: ClaimMembership.self) {
-                $1.groupMember($0.join.worker, of: $0.join.group) != nil
+                $0.lease != nil && $1.groupMember($0.join.worker, of: $0.join.group) != nil
             }
         case let code: return unconditional.contains(code)
         }

@@ -134,6 +134,8 @@ public enum CoordinationRejection: Sendable, Equatable {
     case leaseNotFound(String)
     /// There is a lease with this id already.
     case leaseExists(String)
+    /// A Consul session has locked the key, so it cannot have another lease.
+    case lockedBySession
     /// The coordination state is full: see ``Limits/coordinationRows``.
     case full
     /// The idempotency key was used before, but the stored outcome has been evicted. The request is not
@@ -214,6 +216,7 @@ extension Keyspace {
                 case .lease(let id): expired.append(id)
                 case .sweep(let row): sweepLeasedKeys(after: row)
                 case .lockWait(let row): endWait(row)
+                case .waiterLease(let id): coordination.expireWaiters(ofLease: id)
                 case .lockDelay(let row): coordination.endDelay(row)
                 case .keyLockDelay(let row), .deletedLocks(let row): coordination.remove(row)
                 case .restoreDelay(let row): endDelays(in: [row])

@@ -24,6 +24,11 @@ package struct ReplayRules: Sendable {
     var recordsClockSteps: Bool { level >= 5 }
     /// A put leaves a key in its Consul session, and Consul's writes detach it from any other lease.
     var keepsSessionsOnPut: Bool { level >= 5 }
+    var rejectsLeasesOnLockedKeys: Bool { level >= 6 }
+    var keepsLeaseOnIncrement: Bool { level >= 6 }
+    var seedsTokens: Bool { level >= 6 }
+    /// Waiters and arrivals at barriers expire, and an arrival is withdrawn when its wait ends.
+    var expiresWaiters: Bool { level >= 6 }
 
     // MARK: Access
 
@@ -38,10 +43,15 @@ package struct ReplayRules: Sendable {
     // MARK: Tasks and groups
 
     var deduplicatesTasksByKind: Bool { level >= 3 }
+    /// Dedupe ids are per kind without authentication too, and failed or cancelled tasks hold none.
+    var narrowsDeduplication: Bool { level >= 6 }
+    var postponesRunsWhenFull: Bool { level >= 6 }
     var indexesRetryableTasks: Bool { level >= 4 }
     var recordsLostWorkers: Bool { level >= 5 }
     var recordsScheduleOwners: Bool { level >= 5 }
     var marksSuccessors: Bool { level >= 5 }
+    /// A holder that is replaced or evicted by another client's request has its TTL to stop.
+    var revokesGracefully: Bool { level >= 6 }
 
     // MARK: Services
 
@@ -59,6 +69,9 @@ package struct ReplayRules: Sendable {
     var restartsCreationOnMove: Bool { level >= 5 }
     /// The state records what the lock delay after a restore needs.
     var delaysLocksAfterRestore: Bool { level >= 5 }
+    var dividesQuotas: Bool { level >= 6 }
+    /// A pin passes only to a node's replacement. A restore onto other nodes ends it.
+    var keepsPins: Bool { level >= 6 }
 }
 
 extension Coordination {
@@ -75,6 +88,8 @@ extension Keyspace {
         if !old.recordsCompactedDeletions { resetCompactedDeletions() }
         if !old.propagatesHostHealth { propagateHealthOfAllHosts() }
         if !old.delaysLocksAfterRestore, rules.delaysLocksAfterRestore { recordLongestLease() }
+        if !old.expiresWaiters, rules.expiresWaiters { startWaiterLeases() }
+        if !old.seedsTokens, rules.seedsTokens { coordination.seedTokens(at: lastTime) }
         // Namespaces then update their copies, and drop the users of others.
         if !old.keepsLoginsInRoot, rules.keepsLoginsInRoot, access.isBootstrapped { recordAccessChange() }
         // The cached permissions were resolved by the old rules.

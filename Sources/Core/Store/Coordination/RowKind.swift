@@ -19,6 +19,12 @@ public enum RowKind: UInt8, Sendable {
     case lockWaiter = 12
     /// A fencing token. The value is the key of its holder's row.
     case lockToken = 13
+    /// The lease of waiting requests, keyed by its ID. This and the next two kinds exist from level 6.
+    case waiterLease = 14
+    /// A waiting request, keyed by its lease's ID and its own.
+    case leasedWaiter = 15
+    /// The ID of a waiting request's lease, keyed by the request's ID.
+    case waiterLeaseID = 16
     /// The retention limits of the revision history; a single row.
     case historyBounds = 50
     /// The format level that all members support; a single row.
@@ -158,6 +164,8 @@ public enum RowKind: UInt8, Sendable {
     case groupAssignments = 91
     /// A group member, keyed by group name and member name.
     case groupMember = 92
+    /// The partitions of a fenced group member, keyed by group name and member number; from level 6.
+    case fencedMember = 185
 
     /// The user that owns a lease, keyed by lease id.
     case leaseOwner = 130
@@ -189,6 +197,10 @@ public enum RowKind: UInt8, Sendable {
     case nodeCapacity = 128
     /// In a namespace's group, its part of the size limit; a single row.
     case sizeLimit = 129
+    /// A shard's usage of the quotas that span shards, keyed by its name; from level 6.
+    case quotaReport = 195
+    /// In a shard, the usage from which its shares of the quotas follow; a single row, from level 6.
+    case quotaShares = 196
     /// The last restore or recovery of a namespace, keyed by its name.
     case restoreJob = 134
     /// The locks of a deleted or replaced group, keyed by its namespace and its own name; from level 5.
@@ -249,4 +261,6 @@ public enum RowKind: UInt8, Sendable {
     case openUserManagement = 143
     /// The maximum lifetime of a user's tokens.
     case tokenLifetime = 149
+    /// The offset of fencing tokens from sequence numbers; a single row, from level 6.
+    case tokenSeed = 190
 }

@@ -167,9 +167,10 @@ enum ActionTable {
         [TrimRequestOutcomes.self],
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
-        ServiceActions.all, [GrantGrace.self],
+        ServiceActions.all, [GrantGrace.self, RenewWaiters.self],
         NamespaceActions.all,
         IdentityActions.all,
+        RevocationActions.all,
         [IdentifyHistory.self, RecordClockStep.self, SetCacheBudget.self, FreeHistory.self],
         [
             ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self,

@@ -211,6 +211,7 @@ extension CoordinationRejection {
     fileprivate var status: OutcomeStatus {
         switch self {
         case .leaseNotFound: .notFound
+        case .lockedBySession: .conflict
         case .leaseExists, .outcomeEvicted: .conflict
         case .full: .full
         case .queue(let rejection): rejection.status
@@ -225,7 +226,7 @@ extension CoordinationRejection {
         case .access(let rejection): rejection.status
         case .lock(let rejection):
             switch rejection {
-            case .held, .notHolder, .leaseEnded, .delayedKey: .conflict
+            case .held, .notHolder, .leaseEnded, .waiterExpired, .delayedKey: .conflict
             case .notFound: .notFound
             case .tooManyWaiters: .full
             case .tooManyPermits: .invalid

@@ -70,9 +70,9 @@ package struct ReplicaComponents {
             // The reauthorizer runs after membership, and before any component that delivers data to a
             // client.
             Reauthorizer(services: services, replica: replica), operations.serviceState,
-            services.explainer, replica.membershipWaits, drain, services.clocks,
+            services.explainer, replica.membershipWaits, replica.deletionWaits, drain, services.clocks,
             replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
-            replica.watches, replica.streamer, replica.reaper,
+            replica.watches, replica.streamer, replica.reaper, replica.waiterRenewer,
             replica.heartbeats, replica.health,
             // These come after the component that releases a disconnected client's lease, because that
             // release still needs the caller's permissions.

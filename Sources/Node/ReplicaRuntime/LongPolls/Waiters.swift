@@ -272,6 +272,10 @@ extension Waiters {
             .sorted { ($0.high, $0.low) < ($1.high, $1.low) }
     }
 
+    func handles(awaitingEndOf request: RequestID) -> [RequestHandle] {
+        (byTrigger[.completion(request)] ?? []).compactMap { byID[$0]?.handle }
+    }
+
     /// Removes and returns all waiters for a request's completion.
     func take(endOf request: RequestID) -> [Waiter] {
         (byTrigger.removeValue(forKey: .completion(request)) ?? []).compactMap { take($0) }

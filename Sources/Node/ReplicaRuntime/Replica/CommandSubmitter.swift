@@ -98,6 +98,15 @@ package final class CommandSubmitter: EnvironmentAccess {
             deadline: now + .seconds(60), on: nil)
     }
 
+    /// Proposes an action on the node's own behalf.
+    func submitInternal(
+        _ action: any Action, deadline: Instant, then completion: @escaping (Result<Outcome, Problem>) -> Void
+    ) {
+        submit(
+            .act(action), token: core.pending.insert(.proposal(completion)), id: core.nextRequestID(),
+            deadline: deadline, on: nil)
+    }
+
     /// Whether a request holds, or is queued for, a resource such as a lock in the replicated state. Having
     /// only a lease does not count.
     func isHeld(by request: RequestID) -> Bool {

@@ -85,6 +85,8 @@ package final class HoldManager: LoopComponent {
             validUntil: now + timeToLive, member: resumed?.member ?? member)
         if origin != nil { head.addField(HoldDescriptor.header, HoldDescriptor(hold, at: now).encoded) }
         guard transport.beginStream(handle, head) else {
+            // The client has not learned of the lock, so it can't be using it.
+            if resumed == nil, let lockRequest { return submitter.abandon(lockRequest) }
             // The client of a continued hold may still be running.
             if let end, resumed == nil || origin?.hasClientClosed == true { submitter.submitInternal(end) }
             return
@@ -172,7 +174,7 @@ package final class HoldManager: LoopComponent {
     }
 
     private func check(_ handle: RequestHandle, _ hold: LeaseHold) {
-        guard let lease = core.keyspace.lease(hold.lease) else {
+        guard let lease = core.keyspace.lease(hold.lease), !lease.isExpiring else {
             return endLost(handle, hold)
         }
         let timeToLive = Instant.TimeAmount.milliseconds(Int(lease.settings.timeToLive))

@@ -1,5 +1,6 @@
 import API
 import Admission
+import Consensus
 import NodeCore
 import NodeServices
 import Primitives
@@ -42,6 +43,8 @@ package final class HostedReplica: LoopComponent {
     let reaper: StaleClientReaper
     let reads: ReadHandler
     let membershipWaits: MembershipChangeWaits
+    let deletionWaits: DeletionWaits
+    let waiterRenewer: WaiterRenewer
     let coordination: CoordinationHandler
     let imports: ImportHandler
     package let writes: WriteHandler
@@ -71,8 +74,11 @@ package final class HostedReplica: LoopComponent {
             services: services, staleness: staleness, longPolls: longPolls, streamer: streamer,
             watches: watches)
         membershipWaits = MembershipChangeWaits(services: services)
+        deletionWaits = DeletionWaits(services: services)
+        waiterRenewer = WaiterRenewer(services: services, longPolls: longPolls)
         coordination = CoordinationHandler(
-            services: services, staleness: staleness, longPolls: longPolls, holds: holds)
+            services: services, staleness: staleness, longPolls: longPolls, holds: holds,
+            renewer: waiterRenewer)
         imports = ImportHandler(services: services)
         heartbeats = HeartbeatHandler(core: services.core, permissions: services.permissions)
         health = HealthMonitor(
@@ -80,6 +86,7 @@ package final class HostedReplica: LoopComponent {
             doctor: services.doctor, mailbox: services.queues.mailbox, probes: services.shared.probes)
         writes = WriteHandler(
             services: services, longPolls: longPolls, membershipWaits: membershipWaits,
+            deletionWaits: deletionWaits,
             coordination: coordination, heartbeats: heartbeats)
         transitions = TransitionRecorder(services: services, streamer: streamer)
         leadership = LeadershipHandler(
@@ -129,7 +136,7 @@ package final class HostedReplica: LoopComponent {
         case .transferEnded(let target, let outcome): leadership.endTransfer(to: target, outcome)
         case .transition(let transition):
             leadership.recordTransition(transition)
-            health.restart()
+            health.restart(isInDoubt: transition.reason == .quorumLost)
         case .deliver, .messageEnded, .announced: delegates.state?.perform(replicaEffect)
         case .traced: delegate.perform(effect)
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Handled inside `Node`.
@@ -236,7 +243,7 @@ package final class HostedReplica: LoopComponent {
     /// Whether no request waits for this replica.
     package var isIdle: Bool {
         core.pending.isEmpty && waiters.isEmpty && calls.pendingCount == 0 && membershipWaits.isEmpty
-            && heartbeats.isIdle
+            && deletionWaits.isEmpty && heartbeats.isIdle
     }
 
     /// Ends all waiting requests and streams at shutdown.

@@ -2,6 +2,7 @@ import API
 import Admission
 import HTTP
 import NodeServices
+import Platform
 import Primitives
 import Store
 
@@ -24,9 +25,12 @@ final class CoordinationHandler: EnvironmentAccess {
     private let staleness: StalenessPolicy
     private let longPolls: LongPollManager
     private let holds: HoldManager
+    private let renewer: WaiterRenewer
+    private let grants: GrantVerifier
 
     init(
-        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager, holds: HoldManager
+        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager, holds: HoldManager,
+        renewer: WaiterRenewer
     ) {
         environment = services.environment
         core = services.core
@@ -43,6 +47,8 @@ final class CoordinationHandler: EnvironmentAccess {
         self.staleness = staleness
         self.longPolls = longPolls
         self.holds = holds
+        self.renewer = renewer
+        grants = GrantVerifier(services: services)
     }
 
     /// Fails a request that is queued in the replicated state, for example for a lock.
@@ -66,7 +72,8 @@ final class CoordinationHandler: EnvironmentAccess {
     /// Handles a coordination command, such as a lock request, that was applied successfully. The request may
     /// have to keep waiting. If its client has disconnected, the acquired resource is released.
     func finish(
-        _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle
+        _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle,
+        mayHaveEnded: Bool = false
     ) {
         guard transport.isWaiting(handle) else {
             waiters.finishRetry(handle)
@@ -81,7 +88,39 @@ final class CoordinationHandler: EnvironmentAccess {
             outbox?.add(record, deliveries, by: permissions.user(on: handle))
             if message.wait != nil { return longPolls.awaitDelivery(of: id, message, on: handle) }
         }
-        let context = explainer.writeContext(plan, id)
+        switch grants.check(outcome, of: plan, on: handle, mayHaveEnded: mayHaveEnded) {
+        case .current(let validity): respond(plan, id, outcome, validity, on: handle)
+        case .unproven: renewAndRespond(plan, id, outcome, on: handle)
+        }
+    }
+
+    /// Responds to a repeated request if its first attempt was granted something. Returns whether it was.
+    func finishRepeatedGrant(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle)
+        -> Bool
+    {
+        guard case .unproven = grants.check(outcome, of: plan, on: handle, mayHaveEnded: true) else {
+            return false
+        }
+        if transport.isWaiting(handle) { renewAndRespond(plan, id, outcome, on: handle) }
+        return true
+    }
+
+    private func renewAndRespond(
+        _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle
+    ) {
+        grants.renew(outcome, of: plan, id, on: handle) { [weak self] outcome, validity in
+            guard let self else { return }
+            guard transport.isWaiting(handle) else { return releaseUnclaimed(plan, id, outcome) }
+            respond(plan, id, outcome, validity, on: handle)
+        }
+    }
+
+    private func respond(
+        _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, _ validity: GrantValidity?,
+        on handle: RequestHandle
+    ) {
+        var context: ResponseContext = explainer.writeContext(plan, id)
+        context.validity = validity
         if plan.hold == nil, responder.deferResponse(to: plan, outcome, context, on: handle) { return }
         let response = responder.api.render(write: plan, outcome: outcome, context: context)
         guard plan.hold != nil, let lease = holds.heldLease(outcome), response.status < 300 else {
@@ -122,18 +161,30 @@ final class CoordinationHandler: EnvironmentAccess {
         waiters.insert(
             Waiter(
                 handle: handle, cause: .completion(of: request, plan, isRepeat: isRepeat), deadline: .never))
+        renewer.add(request, isRepeat: isRepeat)
+        markWaiting(handle)
+    }
+
+    private func markWaiting(_ handle: RequestHandle) {
+        if let request = inFlight[handle], request.waitingSince == nil { request.waitingSince = Clock.now() }
         tracer.markParked(handle)
         transport.watch(handle)
     }
 
     /// Responds to the clients of a queued request that has completed.
     func settle(_ id: RequestID, _ outcome: Outcome) {
+        renewer.remove(id)
         for waiter in waiters.take(endOf: id) {
             guard case .completion(_, let plan, let isRepeat) = waiter.cause else { continue }
             longPolls.dropIfSilent(waiter.handle)
             transport.watch(waiter.handle, false)
+            if let request = inFlight[waiter.handle] {
+                request.grantedAfter = max(request.startedAt, renewer.confirmedAt)
+            }
+            // A replica that is catching up may have applied the end of the grant as well.
             finish(
-                plan, id, isRepeat ? .replayed(outcome, original: id) : outcome, on: waiter.handle)
+                plan, id, isRepeat ? .replayed(outcome, original: id) : outcome, on: waiter.handle,
+                mayHaveEnded: !submitter.isHeld(by: id))
         }
     }
 
@@ -173,8 +224,7 @@ final class CoordinationHandler: EnvironmentAccess {
             return true
         }
         waiters.insert(Waiter(handle: handle, cause: .retry(plan), deadline: end))
-        tracer.markParked(handle)
-        transport.watch(handle)
+        markWaiting(handle)
         return true
     }
 
@@ -210,6 +260,7 @@ final class CoordinationHandler: EnvironmentAccess {
         let id = core.nextRequestID()
         inFlight.record(id, on: handle)
         inFlight[handle]?.isMutating = true
+        inFlight[handle]?.grantedAfter = now
         submitter.submit(
             plan.operation(at: keyspace.revision),
             token: core.pending.insert(.write(handle, plan)), id: id,

@@ -27,6 +27,10 @@ package final class InFlightRequest: Ticket {
     var id: RequestID?
     /// Set for a relayed write, until its first command is submitted.
     var relayedWrite: RelayMessage.Write?
+    /// When the request began to wait for a grant. The loop's cached time could precede the request.
+    var waitingSince: Instant?
+    /// A time before the request's grant began, if a later one than its start is known.
+    var grantedAfter: Instant?
     fileprivate var generation: UInt32 = 0
     fileprivate var owner: Int = 0
     /// The request without its body. It is kept while authentication is off, so that its credentials can be

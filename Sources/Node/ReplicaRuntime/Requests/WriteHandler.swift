@@ -26,6 +26,7 @@ package final class WriteHandler: LoopComponent {
     private let explainer: WriteExplainer
     private let longPolls: LongPollManager
     private let membershipWaits: MembershipChangeWaits
+    private let deletionWaits: DeletionWaits
     private let coordination: CoordinationHandler
     private let heartbeats: HeartbeatHandler
     private let calls: CallScheduler
@@ -36,7 +37,7 @@ package final class WriteHandler: LoopComponent {
 
     init(
         services: RequestServices, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
-        coordination: CoordinationHandler, heartbeats: HeartbeatHandler
+        deletionWaits: DeletionWaits, coordination: CoordinationHandler, heartbeats: HeartbeatHandler
     ) {
         environment = services.environment
         core = services.core
@@ -51,6 +52,7 @@ package final class WriteHandler: LoopComponent {
         calls = services.admission.scheduler
         self.longPolls = longPolls
         self.membershipWaits = membershipWaits
+        self.deletionWaits = deletionWaits
         self.coordination = coordination
         self.heartbeats = heartbeats
     }
@@ -69,6 +71,7 @@ package final class WriteHandler: LoopComponent {
         if plan.setting != nil, core.keyspace.leftSettingUnchanged(id) {
             inFlight[handle]?.audited.details.isUnchanged = true
         }
+        if deletionWaits.deferResponse(plan, id, outcome, on: handle) { return }
         if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
             if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
             return coordination.finish(plan, id, outcome, on: handle)
@@ -82,6 +85,9 @@ package final class WriteHandler: LoopComponent {
             }
         }
         coordination.endAttempt(plan, on: handle)
+        if case .replayed = outcome, coordination.finishRepeatedGrant(plan, id, outcome, on: handle) {
+            return
+        }
         respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
     }
 
@@ -92,6 +98,7 @@ package final class WriteHandler: LoopComponent {
             return fail(plan, id, .outcomeUnknown, detail: Self.duplicateDetail, on: handle)
         }
         audit(outcome, of: plan, on: handle)
+        if coordination.finishRepeatedGrant(plan, id, outcome, on: handle) { return }
         respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
     }
 
@@ -129,9 +136,11 @@ package final class WriteHandler: LoopComponent {
 
     package func write(_ plan: WritePlan, on handle: RequestHandle, mustLog: Bool = false) {
         guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
+        if core.keyspace.agreedLevel < .newest, let older = plan.fallback(in: core.keyspace) {
+            return write(older, on: handle, mustLog: mustLog)
+        }
         var operation = plan.operation(at: core.keyspace.revision)
         if case .coordinate = operation {
-            if let warning = plan.warningOfTakeover(in: core.keyspace) { return write(warning, on: handle) }
             quorum.addUnreachableMembers(to: &operation)
             if let action = operation.action {
                 if !mustLog, servesWithoutLog(action, plan, on: handle) { return }
@@ -179,10 +188,8 @@ package final class WriteHandler: LoopComponent {
     private func respond(
         to plan: WritePlan, _ outcome: Outcome, _ context: ResponseContext, on handle: RequestHandle
     ) {
-        if case .transaction(let result, _) = outcome,
-            result.listedCount > responder.api.settings.limits.maxInlineKeys
-        {
-            return renderInBackground(plan, outcome, context, on: handle)
+        if let bytes = responder.api.largeResponseBytes(of: outcome) {
+            return renderInBackground(plan, outcome, bytes: bytes, context, on: handle)
         }
         if responder.deferResponse(to: plan, outcome, context, on: handle) { return }
         let response = responder.api.render(write: plan, outcome: outcome, context: context)
@@ -193,20 +200,22 @@ package final class WriteHandler: LoopComponent {
     }
 
     private func renderInBackground(
-        _ plan: WritePlan, _ outcome: Outcome, _ context: ResponseContext, on handle: RequestHandle
+        _ plan: WritePlan, _ outcome: Outcome, bytes: Int, _ context: ResponseContext,
+        on handle: RequestHandle
     ) {
         guard let ticket = inFlight[handle] else { return }
-        let detail: String = "the transaction was applied, but the node is too busy to render its response"
-        let call: AnyQueueableCall = AnyQueueableCall(
-            ticket, isOpen: { [transport] in transport.isWaiting(handle) },
-            refuse: { [responder] _ in
-                responder.reject(
-                    handle, .outcomeUnknown, plan.traits, detail: detail, requestID: context.requestID)
-            })
-        let work: PoolWork<Response> = PoolWork(responseBytes: PoolWork<Response>.unknownResponseBytes) {
-            [api = responder.api] in
-            { api.render(write: plan, outcome: outcome, context: context) }
+        let refuse: () -> Void = { [responder] in
+            let detail: String =
+                "the transaction was applied, but the node can't render its response of \(bytes) bytes now"
+            responder.reject(
+                handle, .outcomeUnknown, plan.traits, detail: detail, requestID: context.requestID)
         }
+        let work: PoolWork<Response>? = buffers.rendering(of: bytes) { [api = responder.api] in
+            api.render(write: plan, outcome: outcome, context: context)
+        }
+        guard let work else { return refuse() }
+        let call: AnyQueueableCall = AnyQueueableCall(
+            ticket, isOpen: { [transport] in transport.isWaiting(handle) }, refuse: { _ in refuse() })
         calls.offload(call, work) { [responder] in responder.send(handle, $0) }
     }
 

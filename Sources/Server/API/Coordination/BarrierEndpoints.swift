@@ -71,6 +71,11 @@ extension RouteEntry {
             .json(left == parties ? 200 : 202) {
                 write("all_left", left == parties, generation, "left", left, parties, to: &$0)
             }
+        case .withdrawn(let generation, let count, let parties) where A.self == ArriveAtBarrier.self:
+            .json(202) { json in
+                write("released", false, generation, "arrived", count, parties, to: &json)
+                json.field("withdrawn", true)
+            }
         case .withdrawn(let generation, let count, let parties):
             .json { write("withdrawn", true, generation, "arrived", count, parties, to: &$0) }
         case .broken(let broken): .problem(HTTPAPI.problem(broken))

@@ -9,11 +9,11 @@ extension RouteEntry {
             .listLocks, .get, "/locks", .read(.locks, .prefix),
             Parameter.freshness + [.prefix, .limit, .cursor]),
         route(.getLock, .get, "/locks/{name}", .read(.locks), Parameter.freshness + [.limit]),
-        route(.breakLock, .delete, "/locks/{name}", .of(BreakLock.self, .lock), Parameter.routing)
+        route(.breakLock, .delete, "/locks/{name}", .of(BreakLock.self, .lock), [.force] + Parameter.routing)
             .errors(.lockNotFound),
         route(
             .acquireLock, .post, "/locks/{name}/acquire", .of(AcquireLock.self, .lock),
-            [.owner, .ttl, .lease, .wait, .mode, .hold] + Parameter.routing
+            [.owner, .ttl, .lease, .wait, .mode, .hold, .onDisconnect] + Parameter.routing
         )
         .parameter(.wait, .acquireWait)
         .parameter(.mode, .init(.choice(["write", "read"]), default: "write"))
@@ -31,11 +31,11 @@ extension RouteEntry {
             .errors(.fenceStale),
         route(
             .watchLock, .get, "/locks/{name}/watch", .watch(.locks),
-            Parameter.freshness + [.limit, .max, .wait]
+            Parameter.freshness + [.limit, .from, .max, .wait]
         )
         .parameter(.wait, .streamDuration)
         .parameter(.limit, .init(.count(upTo: 100), default: "100"))
-        .errors(.tooManyWatchers),
+        .errors(.compacted, .tooManyWatchers),
         route(
             .listElections, .get, "/elections", .read(.elections, .prefix),
             Parameter.freshness + [.prefix, .limit, .cursor]),
@@ -43,7 +43,7 @@ extension RouteEntry {
             .errors(.noLeaderElected),
         route(
             .campaign, .post, "/elections/{name}/campaign", .of(AcquireLock.self, .election),
-            [.candidate, .value, .ttl, .lease, .wait, .priority, .hold] + Parameter.routing
+            [.candidate, .value, .ttl, .lease, .wait, .priority, .hold, .onDisconnect] + Parameter.routing
         )
         .parameter(.wait, .acquireWait)
         .errors(.leaseNotFound, .electionLost, .tooManyWaiters),
@@ -65,11 +65,11 @@ extension RouteEntry {
         .errors(.notHolder),
         route(
             .watchElection, .get, "/elections/{name}/watch", .watch(.elections),
-            Parameter.freshness + [.limit, .max, .wait]
+            Parameter.freshness + [.limit, .from, .max, .wait]
         )
         .parameter(.wait, .streamDuration)
         .parameter(.limit, .init(.count(upTo: 100), default: "100"))
-        .errors(.tooManyWatchers),
+        .errors(.compacted, .tooManyWatchers),
         route(
             .listSemaphores, .get, "/semaphores", .read(.semaphores, .prefix),
             Parameter.freshness + [.prefix, .limit, .cursor]),
@@ -82,12 +82,12 @@ extension RouteEntry {
         .parameter(.permits, .init(.count(upTo: Store.Limits.semaphorePermits), .required)),
         route(
             .deleteSemaphore, .delete, "/semaphores/{name}", .of(BreakLock.self, .semaphore),
-            Parameter.routing
+            [.force] + Parameter.routing
         )
         .errors(.semaphoreNotFound),
         route(
             .acquireSemaphore, .post, "/semaphores/{name}/acquire", .of(AcquireLock.self, .semaphore),
-            [.permits, .owner, .ttl, .lease, .wait, .hold] + Parameter.routing
+            [.permits, .owner, .ttl, .lease, .wait, .hold, .onDisconnect] + Parameter.routing
         )
         .parameter(.wait, .acquireWait)
         .errors(.leaseNotFound, .semaphoreNotFound, .noPermits, .tooManyWaiters, .invalid),

@@ -19,8 +19,8 @@ extension HTTPAPI {
         case .renewSemaphore: return .write(try renew(.semaphore, request))
         case .proclaim: return .write(try proclaim(request))
         case .putSemaphore: return .write(try configure(request))
-        case .breakLock: return .write(try change(BreakLock(try lockID(.lock, request)), request))
-        case .deleteSemaphore: return .write(try change(BreakLock(try lockID(.semaphore, request)), request))
+        case .breakLock: return .write(try breakLock(.lock, request))
+        case .deleteSemaphore: return .write(try breakLock(.semaphore, request))
         case .watchLock: return try planLockWatch(.lock, request)
         case .watchElection: return try planLockWatch(.election, request)
         case .getLock, .checkLock, .listLocks: return try planLockQuery(.lock, request)
@@ -52,12 +52,7 @@ extension HTTPAPI {
         request.lease = try parameters.text(.lease)
         if let timeToLive = try timeToLive(parameters) { request.timeToLive = timeToLive }
         request.wait = try acquireWait(parameters)
-        var plan = try change(AcquireLock(request), requestContext)
-        if try parameters.flag(.hold) {
-            try rejectIdempotencyKey(requestContext)
-            plan.hold = HoldPlan(revokesOnDisconnect: true)
-        }
-        return plan
+        return try applyingHoldParameter(try change(AcquireLock(request), requestContext), requestContext)
     }
 
     /// Returns `wait` in milliseconds. A wait above the maximum is rejected rather than shortened, because
@@ -147,6 +142,14 @@ extension HTTPAPI {
             throw parameters.invalid(name, Array(text.utf8.prefix(40)), "must be at most \(maximum) bytes")
         }
         return text
+    }
+
+    private func breakLock(_ kind: LockKind, _ request: RequestContext) throws(Problem) -> WritePlan {
+        let lock: LockID = try lockID(kind, request)
+        guard try request.parameters.flag(.force) || lock == LockDelay.longLocks else {
+            return try change(RevokeLock(lock), request)
+        }
+        return try change(BreakLock(lock), request)
     }
 
     private func change(_ action: any LockAction, _ request: RequestContext) throws(Problem) -> WritePlan {

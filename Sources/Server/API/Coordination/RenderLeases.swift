@@ -14,6 +14,7 @@ extension HTTPAPI {
             var response = writeResponse(plan, status: 201, revision: context.revision, context: context) {
                 json in
                 write(lease, remaining: ("expires_in_ms", lease.settings.timeToLive), to: &json)
+                json.field(context.validity)
             }
             var location: [UInt8] = Array("/leases/".utf8)
             PercentEncoding.encode(Array(lease.id.utf8), keepingSlashes: false, into: &location)
@@ -22,6 +23,7 @@ extension HTTPAPI {
         case .renewed(let lease):
             return writeResponse(plan, revision: context.revision, context: context) { json in
                 write(lease, remaining: ("remaining_ms", lease.settings.timeToLive), to: &json)
+                json.field(context.validity)
             }
         case .revoked(let keys, let holds, let revision):
             return writeResponse(plan, revision: revision, context: context) { json in

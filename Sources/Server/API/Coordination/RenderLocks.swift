@@ -17,13 +17,21 @@ extension HTTPAPI {
         }
         switch outcome {
         case .granted(let grant):
-            // For a lease created just for this lock, report the full TTL instead of the time left now. The
-            // lease started with the grant, and a replayed response then matches the original.
-            let remaining = grant.lease.isPrivate ? grant.lease.settings.timeToLive : nil
-            return respond { write(grant, remaining: remaining, to: &$0) }
+            // A grant does not renew the client's own lease, so only that lease's renewals tell its validity.
+            guard (plan.action as? AcquireLock)?.request.lease == nil else {
+                return respond { write(grant, remaining: nil, to: &$0) }
+            }
+            let remaining: Int64 = grant.lease.settings.timeToLive - (context.validity?.age ?? 0)
+            return respond { json in
+                write(grant, remaining: remaining, to: &json)
+                json.field(context.validity)
+            }
         case .proclaimed(let grant): return respond { write(grant, remaining: nil, to: &$0) }
         case .renewed(let grant):
-            return respond { write(grant, remaining: grant.lease.settings.timeToLive, to: &$0) }
+            return respond { json in
+                write(grant, remaining: grant.lease.settings.timeToLive, to: &json)
+                json.field(context.validity)
+            }
         case .released(let wasHeld): return respond { $0.field("released", wasHeld) }
         case .configured(let permits, let held, let isNew):
             var response = respond(isNew ? 201 : 200) { json in
@@ -79,6 +87,12 @@ extension HTTPAPI {
                 "errors",
                 .errors([.init(field: "permits", message: "exceeds the semaphore's total of \(permits)")]))
         case .leaseEnded(_, let lease): return Self.problem(.leaseNotFound(lease))
+        case .waiterExpired(let lock):
+            return Problem(
+                .grantEnded,
+                "the request lost its place in the queue of '\(lock.name)', because no node confirmed that "
+                    + "its client was connected"
+            ).with("name", .text(lock.name))
         case .delayedKey(let key, let delay): return Self.problem(delayedKey: key, delay)
         }
     }
@@ -95,7 +109,7 @@ extension HTTPAPI {
     private func problem(_ block: LockConflict, _ context: ResponseContext) -> Problem {
         let name = block.lock.name
         let delay: String? = block.restoreDelay.map {
-            $0.explanation(remedy: block.lock.kind == .lock ? "breaking the lock with DELETE" : nil) + "; "
+            $0.explanation(remedy: block.lock.kind == .lock ? "DELETE with ?force on the lock" : nil) + "; "
         }
         let position = (delay ?? "") + "a waiting request would be at position \(block.position) in the queue"
         var problem: Problem
@@ -103,7 +117,9 @@ extension HTTPAPI {
         case .lock:
             let holder = block.holder.map { $0.owner.isEmpty ? "an unnamed owner" : "'\($0.owner)'" }
             let cause: String = block.restoreDelay == nil ? " after a lease expired" : ""
-            let state = holder.map { "is held by \($0)" } ?? "is in its lock delay\(cause)"
+            let isReserved: Bool = block.position > 1 && block.restoreDelay == nil
+            let closed: String = isReserved ? "is kept for an earlier waiter" : "is in its lock delay\(cause)"
+            let state = holder.map { "is held by \($0)" } ?? closed
             problem = Problem(.lockHeld, "lock '\(name)' \(state); \(position)")
         case .election:
             let leader = block.holder.map { "'\($0.owner)' is the leader" } ?? "there is no leader yet"

@@ -101,7 +101,7 @@ extension HTTPAPI {
             var reader = try JSONReader(body)
             try reader.skip()
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: body) }
         return .publishState(name, body)
     }
 
@@ -176,6 +176,7 @@ extension HTTPAPI {
             ) { json in
                 write(participant, to: &json)
                 json.field("ttl_ms", lease.settings.timeToLive)
+                json.field(context.validity)
             }
             if isNew { addLocation("/participants/", participant.name, to: &response) }
             return response

@@ -12,7 +12,8 @@ extension ProblemCode {
             cause:
                 """
                 Another client holds the lock or is ahead in its wait queue; see the response fields holder \
-                and queue_position. After a restore, earlier holders' leases must expire first.
+                and queue_position. After a restore, earlier holders' leases must expire first. A key that \
+                a Consul session has locked takes no ttl or lease.
                 """,
             remedy: "Wait for the lock with wait=30s, or try again after Retry-After.",
             example: "curl -X POST '$P/locks/deploy/acquire?owner=b'"),
@@ -44,6 +45,16 @@ extension ProblemCode {
                 """,
             remedy: "Stop the work that depends on the resource, and acquire the resource again.",
             example: "curl -X POST '$P/locks/deploy/renew?token=1'"),
+        entry(
+            .grantEnded, "grant_ended", 409, "Grant ended",
+            cause:
+                """
+                The lock, lease, claim, receipt or membership ended before the response could be sent, as \
+                when a request is repeated after its TTL. Or the request lost its place in a lock's queue, \
+                because no node confirmed that its client was connected.
+                """,
+            remedy: "The client holds nothing. Send the request again with a new Idempotency-Key.",
+            example: "curl -X POST -H 'Idempotency-Key: used-before' $P/locks/deploy/acquire"),
         entry(
             .transferRefused, "transfer_refused", 409, "Transfer refused",
             cause:
@@ -105,7 +116,11 @@ extension ProblemCode {
             example: "curl -X DELETE $P/tasks/t-12"),
         entry(
             .taskNotRetryable, "task_not_retryable", 409, "Task not retryable",
-            cause: "The task is not failed or cancelled, or one of its dependencies cannot complete.",
+            cause:
+                """
+                The task is not failed or cancelled, one of its dependencies cannot complete, or another \
+                task has taken its dedupe id.
+                """,
             remedy: "Check the task's state at /tasks/{id}, and retry its failed dependencies first.",
             example: "curl -X POST $P/tasks/t-12/retry"),
         entry(
@@ -197,10 +212,10 @@ extension ProblemCode {
             .compacted, "compacted", 410, "Compacted",
             cause:
                 """
-                The requested revision has been compacted. The response field compact_revision shows where \
-                the history now begins.
+                The requested revision has been compacted, and compact_revision shows where the history now \
+                begins. Or a stream's position is too old, or belongs to another history.
                 """,
-            remedy: "Read the current state and continue from its revision.",
+            remedy: "Read the current state again: repeat the first request, without from.",
             example: "curl '$P/kv/a?rev=1'"),
         entry(
             .stateForgotten, "state_forgotten", 410, "State forgotten",

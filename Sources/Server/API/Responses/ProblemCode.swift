@@ -115,6 +115,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case noPermits
     /// The fencing token does not belong to the current holder.
     case notHolder
+    /// What an earlier attempt of the request was granted, or its place in a queue, has ended.
+    case grantEnded
     /// Leadership can't move to that member now.
     case transferRefused
     /// The receipt (the handle of a received queue message) is no longer valid.

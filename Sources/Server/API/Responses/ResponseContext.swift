@@ -65,6 +65,9 @@ public struct ResponseContext: Sendable {
     /// timer's number. It uses this node's clock.
     public var timeLeft: (@Sendable (UInt64) -> Int64?)?
 
+    /// Set if the response grants something, such as a lock or a claim.
+    package var validity: GrantValidity?
+
     /// Whether the response is being rendered off the event loop, where slow work is allowed.
     public var isOffloaded = false
     /// The memory that is reserved for the response. A page ends early to stay within it.
@@ -119,16 +122,6 @@ extension HTTPAPI {
         }
         if let servedBy = context.servedBy { response.setField("Parley-Served-By", servedBy) }
         if traits.allowedOrigin != nil { addCORSHeaders(to: &response, traits: traits) }
-        if traits.flags.contains(.hasUnusedBody) {
-            response.setField(
-                "Parley-Warning", "the body was ignored, apart from parameters that the query lacks")
-        }
-        if traits.flags.contains(.mayBeFenced), response.status < 300 {
-            response.setField(
-                "Parley-Warning",
-                "a newer process has taken over this member's name, and the request applied to that process; "
-                    + "pass your lease to detect that you were replaced")
-        }
         if traits.flags.contains(.explain) { explain(to: &response, context: context) }
     }
 
@@ -159,5 +152,6 @@ extension HTTPAPI {
         + "Parley-Revision-Time, Parley-Consistency, Parley-Lag-Ms, Parley-Served-By, Parley-Warning, "
         + "Parley-Create-Revision, Parley-Key-Version, Parley-Lease, Parley-Leader, Parley-Term, "
         + "Parley-Message-Id, Parley-Receipt, Parley-Attempt, Parley-Enqueued-At, Parley-Traceparent, "
+        + "Parley-Valid-Ms, "
         + "Parley-History, Parley-Shard, Idempotent-Replayed, Server-Timing, traceparent"
 }

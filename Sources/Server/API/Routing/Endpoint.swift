@@ -251,8 +251,10 @@ extension HTTPAPI {
         switch body {
         case .problem(let problem): return self.problem(problem, traits: plan.traits, context: context)
         case .json(let status, let members):
-            var response = writeResponse(
-                plan, status: status, revision: context.revision, context: context, members)
+            var response = writeResponse(plan, status: status, revision: context.revision, context: context) {
+                members(&$0)
+                $0.field(context.validity)
+            }
             if status == 201, let location { response.addField("Location", location) }
             return response
         case .warning(let text, let body):
@@ -260,6 +262,9 @@ extension HTTPAPI {
             if let text { response.setField("Parley-Warning", text) }
             return response
         case .raw(var response):
+            if let validity = context.validity {
+                response.addField("Parley-Valid-Ms", String(validity.milliseconds()))
+            }
             response.addField("Cache-Control", "no-store" as StaticString)
             addStandardHeaders(
                 to: &response, revision: context.revision, traits: plan.traits, context: context)

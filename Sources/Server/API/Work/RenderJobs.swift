@@ -82,7 +82,10 @@ extension HTTPAPI {
             return response
         case .claimed(let part): return render(part, plan: plan, context: context)
         case .extended(let id, let part, let deadline):
-            return respond(id, part, "claimed") { $0.field("deadline", deadline.rfc3339) }
+            return respond(id, part, "claimed") { json in
+                json.field("deadline", deadline.rfc3339)
+                json.field(context.validity)
+            }
         case .done(let id, let part): return respond(id, part, "done")
         case .failed(let id, let part, let left):
             return respond(id, part, left == 0 ? "failed" : "open") {
@@ -111,6 +114,7 @@ extension HTTPAPI {
                 if part.isBackup { json.field("backup", true) }
                 json.field("deadline", part.deadline.rfc3339)
                 json.field("timeout_ms", part.timeout)
+                json.field(context.validity)
                 json.endObject()
             }
         } else {

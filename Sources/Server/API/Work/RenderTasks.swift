@@ -27,6 +27,9 @@ extension HTTPAPI {
                 "task \(id) depends on \(dependency), which is "
                     + (state == .absent ? "no longer retained: add a new task" : "\(state): retry that first")
             ).with("task", .text(id.description))
+        case .superseded(let id, let holder):
+            Problem(.taskNotRetryable, "task \(id) was added again as \(holder), with the same dedupe id")
+                .with("task", .text(id.description))
         case .unknownDependency(let id): .invalid("after", "names the unknown task \(id)")
         case .startTooLate: .invalid("run_at", "is more than a year ahead")
         case .tooMany(let count):
@@ -69,6 +72,7 @@ extension HTTPAPI {
             return respond { json in
                 json.field("id", id.description)
                 json.field("deadline", deadline.rfc3339)
+                json.field(context.validity)
             }
         case .completed(let id): return respond { Self.write(id, .completed, to: &$0) }
         case .released(let id): return respond { Self.write(id, .ready, to: &$0) }
@@ -91,7 +95,10 @@ extension HTTPAPI {
                 if let retryAfter { json.field("retry_after_ms", retryAfter) }
             }
         case .registered(let worker, let isNew):
-            return respond(isNew ? 201 : 200) { write(worker, to: &$0) }
+            return respond(isNew ? 201 : 200) { json in
+                write(worker, to: &json)
+                json.field(context.validity)
+            }
         case .removed(let name, let claims):
             return respond { json in
                 json.field("worker", name)
@@ -134,11 +141,11 @@ extension HTTPAPI {
         } else {
             let wantsItems = form.claim?.wantsItems ?? true
             response = json(revision: context.revision, traits: plan.traits, context: context) { json in
-                guard wantsItems else { return write(tasks[0], to: &json) }
+                guard wantsItems else { return write(tasks[0], context.validity, to: &json) }
                 json.beginObject()
                 json.name("items")
                 json.beginArray()
-                for task in tasks { write(task, to: &json) }
+                for task in tasks { write(task, context.validity, to: &json) }
                 json.endArray()
                 json.endObject()
             }
@@ -149,7 +156,7 @@ extension HTTPAPI {
         return response
     }
 
-    private func write(_ task: ClaimedTask, to json: inout JSONWriter) {
+    private func write(_ task: ClaimedTask, _ validity: GrantValidity?, to json: inout JSONWriter) {
         json.beginObject()
         json.field("id", task.id.description)
         json.field("kind", task.kind)
@@ -161,6 +168,7 @@ extension HTTPAPI {
         json.field("deadline", task.deadline.rfc3339)
         json.field("timeout_ms", task.timeout)
         if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
+        json.field(validity, ofDuration: task.timeout)
         if task.needsIsolation { json.field("isolate", true) }
         if let traceparent = task.traceparent { json.field("traceparent", traceparent) }
         json.endObject()

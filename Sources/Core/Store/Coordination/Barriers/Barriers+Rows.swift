@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 // Stores and updates barriers. Each party has one row, so an operation on a whole generation (round of
 // arrivals) is bounded by the barrier's number of parties.
@@ -74,11 +74,18 @@ extension Coordination {
 
     /// Completes the member's waiting request, if any.
     private mutating func settle(_ member: inout BarrierMember, _ outcome: BarrierOutcome) {
-        guard let request = member.request else { return }
-        disarm(member.timer)
-        untrackRequest(request)
-        (member.request, member.timer) = (nil, 0)
+        guard let request = stopWaiting(&member) else { return }
         notifications.append(.settled(request, .done(AnyResult(outcome))))
+    }
+
+    /// Stops the member's timers, and returns its waiting request.
+    private mutating func stopWaiting(_ member: inout BarrierMember) -> RequestID? {
+        disarm(member.timer)
+        member.timer = 0
+        guard let request = member.request.take() else { return nil }
+        untrackRequest(request)
+        detachWaiter(request)
+        return request
     }
 
     /// Removes a member from a barrier. The member's waiting request, if any, must already have been
@@ -113,6 +120,7 @@ extension Coordination {
         // A party that arrives again has implicitly left the barrier's previous generation (round).
         if let old { markLeft(old, of: &barrier) }
         let generation = barrier.generation
+        withdrawExpired(from: &barrier, before: arrival.member, at: time)
         var member: BarrierMember
         if let found = self.member(arrival.member, of: barrier, generation) {
             member = found
@@ -137,13 +145,14 @@ extension Coordination {
             return .released(generation: generation, index: index, parties: parties)
         }
         let now = BarrierOutcome.arrived(generation: generation, arrived: barrier.arrived, parties: parties)
-        guard arrival.wait > 0 else {
+        if arrival.wait > 0 {
+            wait(&member, of: barrier, generation, id: id, milliseconds: arrival.wait, instead: now)
+        } else {
             settle(&member, now)
-            set(member, of: barrier, generation)
-            return now
         }
-        wait(&member, of: barrier, generation, id: id, milliseconds: arrival.wait, instead: now)
+        if rules.expiresWaiters { limitArrival(of: &member, at: barrier, time) }
         set(member, of: barrier, generation)
+        guard arrival.wait > 0 else { return now }
         return .waiting(generation: generation, arrived: barrier.arrived, parties: parties)
     }
 
@@ -184,20 +193,79 @@ extension Coordination {
         return found
     }
 
+    // MARK: - Withdrawing
+
+    /// Makes a new arrival expire, unless its client stays connected or it has a lease and does not wait.
+    private mutating func limitArrival(of member: inout BarrierMember, at barrier: Barrier, _ time: WallTime)
+    {
+        if let request = member.request {
+            return startLease(ofWaiter: request, timeToLive: WaiterLease.arrivalLifetime, at: time)
+        }
+        guard member.lease == nil else { return }
+        let target: BarrierTimer = .wait(
+            barrier: barrier.name, generation: barrier.generation, member: member.name)
+        member.since = time
+        member.timer = arm(.barrier(target), milliseconds: WaiterLease.arrivalLifetime)
+    }
+
+    /// Makes the arrivals of earlier format levels expire.
+    mutating func limitAllArrivals(at time: WallTime) {
+        for row in keys(RowKey(.barrierMember)) {
+            let (name, generation, _) = row.barrierMember
+            guard let barrier = barrier(name), generation != barrier.released,
+                var member: BarrierMember = value(row)
+            else { continue }
+            limitArrival(of: &member, at: barrier, time)
+            set(row, member)
+        }
+    }
+
+    /// Returns when an arrival stops counting; nil if it lasts as long as the party's own lease.
+    package func expiry(of member: BarrierMember) -> WallTime? {
+        if let request = member.request { return lease(ofWaiter: request)?.expiresAt }
+        guard member.timer != 0 else { return nil }
+        return WallTime(milliseconds: member.since.milliseconds + WaiterLease.arrivalLifetime)
+    }
+
+    /// Withdraws the arrivals whose timers are late, if the barrier would otherwise open with `name`.
+    private mutating func withdrawExpired(from barrier: inout Barrier, before name: String, at time: WallTime)
+    {
+        guard barrier.arrived + 1 == barrier.settings.parties,
+            member(name, of: barrier, barrier.generation) == nil
+        else { return }
+        for member in members(of: barrier.name, barrier.generation).sorted(by: { $0.order < $1.order }) {
+            if let end = expiry(of: member), end <= time { withdraw(member, from: &barrier) }
+        }
+    }
+
+    @discardableResult
+    private mutating func withdraw(_ member: BarrierMember, from barrier: inout Barrier) -> BarrierOutcome {
+        var member: BarrierMember = member
+        barrier.arrived -= 1
+        let outcome: BarrierOutcome = .withdrawn(
+            generation: barrier.generation, arrived: barrier.arrived, parties: barrier.settings.parties)
+        settle(&member, outcome)
+        remove(member, of: barrier, barrier.generation)
+        return outcome
+    }
+
+    /// Withdraws the arrival in `row`, whose generation has not been released.
+    mutating func withdrawArrival(_ row: RowKey) {
+        guard var barrier = barrier(row.barrierMember.barrier), let member: BarrierMember = value(row) else {
+            return
+        }
+        withdraw(member, from: &barrier)
+        set(barrier)
+    }
+
     // MARK: - Leaving
 
     mutating func leave(
         _ barrier: inout Barrier, member name: String, wait: Int64, id: RequestID
     ) throws(Rejection) -> BarrierOutcome {
         let current = barrier.generation
-        let parties = barrier.settings.parties
-        if !barrier.isOpen, var member = member(name, of: barrier, current) {
-            barrier.arrived -= 1
-            let outcome = BarrierOutcome.withdrawn(
-                generation: current, arrived: barrier.arrived, parties: parties)
-            settle(&member, outcome)
-            remove(member, of: barrier, current)
-            return outcome
+        if !barrier.isOpen, let member = member(name, of: barrier, current) {
+            return withdraw(member, from: &barrier)
         }
         let generation = barrier.released
         guard let member = member(name, of: barrier, generation) else {
@@ -287,11 +355,9 @@ extension Coordination {
     mutating func abandonBarrier(_ row: RowKey) -> Bool {
         let (name, generation, member) = row.barrierMember
         guard var barrier = barrier(name), var found = self.member(member, of: barrier, generation),
-            let request = found.request
+            found.isWaiting
         else { return false }
-        disarm(found.timer)
-        untrackRequest(request)
-        (found.request, found.timer) = (nil, 0)
+        _ = stopWaiting(&found)
         if generation == barrier.released {
             set(found, of: barrier, generation)
         } else {
@@ -328,6 +394,9 @@ extension Coordination {
         case .wait(let name, let generation, let member):
             guard let barrier = barrier(name), var found = self.member(member, of: barrier, generation) else {
                 return
+            }
+            if generation != barrier.released, rules.expiresWaiters {
+                return withdrawArrival(.member(name, generation, member))
             }
             let outcome: BarrierOutcome =
                 generation == barrier.released

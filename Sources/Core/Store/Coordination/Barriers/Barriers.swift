@@ -35,7 +35,7 @@ package struct BarrierSettings: FieldCodable, Equatable {
 package struct Arrival: FieldCodable, Equatable {
     /// The party's name. Repeated arrivals in one generation count once.
     package var member = ""
-    /// How long to wait for the others, in milliseconds. The arrival still counts after a timeout.
+    /// How long to wait for the others, in milliseconds. The arrival is withdrawn after a timeout.
     package var wait: Int64 = 0
     /// If this lease ends before all parties have arrived, the barrier breaks.
     package var lease: String?
@@ -71,7 +71,7 @@ package enum BarrierOutcome: Sendable, Equatable {
     case leaving(generation: UInt64, left: Int, parties: Int)
     /// The party has left. `left` is the number of parties of its generation that have left.
     case left(generation: UInt64, left: Int, parties: Int)
-    /// The party withdrew its arrival before the release.
+    /// The arrival was withdrawn before the release: by the party, or because it timed out or expired.
     case withdrawn(generation: UInt64, arrived: Int, parties: Int)
     /// The barrier broke while the party waited.
     case broken(BarrierBreak)
@@ -179,7 +179,7 @@ package struct BarrierMember: FieldCodable, Equatable {
     var isNotified = false
     /// The member's request that is waiting at the barrier, if any.
     var request: RequestID?
-    /// The timer that ends the member's waiting request, or zero if there is none.
+    /// The timer that ends the member's waiting request, or an arrival that neither waits nor has a lease.
     var timer: UInt64 = 0
     package init() {}
 

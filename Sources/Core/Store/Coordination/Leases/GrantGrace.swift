@@ -52,7 +52,7 @@ extension Coordination {
     /// Whether a client must reach the cluster to keep the timer from taking something away from it.
     fileprivate func isRenewable(_ target: TimerTarget) -> Bool {
         switch target {
-        case .lease, .task(.claim), .job(.claim), .revocation: return true
+        case .lease, .waiterLease, .task(.claim), .job(.claim), .revocation: return true
         case .queue(.message(let batch, let number)):
             guard let queue = queue(ofBatch: batch), case .inFlight? = message(number, in: queue)?.state
             else { return false }

@@ -16,6 +16,8 @@ enum TimerTarget: Equatable, Sendable {
     case sweep(after: RowKey)
     /// The lock waiter in this row times out.
     case lockWait(RowKey)
+    /// The waiters of the ``WaiterLease`` with this ID expire.
+    case waiterLease(RequestID)
     /// The lock in this row can be acquired again: the delay after its holder's lease expired has ended.
     case lockDelay(RowKey)
     /// The lock delay in this row has ended, so a session can acquire its key again.
@@ -64,6 +66,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case 2: target = .sweep(after: RowKey(bytes: [UInt8](try reader.sized())))
         case 10: target = .lockWait(RowKey(bytes: [UInt8](try reader.sized())))
         case 11: target = .lockDelay(RowKey(bytes: [UInt8](try reader.sized())))
+        case 180: target = .waiterLease(try reader.next())
         case 170: target = .keyLockDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 45: target = .restoreDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 135: target = .deletedLocks(RowKey(bytes: [UInt8](try reader.sized())))
@@ -86,6 +89,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case .lease(let id): writer.tagged(1, id)
         case .sweep(let row): writer.tagged(2, row.bytes)
         case .lockWait(let row): writer.tagged(10, row.bytes)
+        case .waiterLease(let id): writer.tagged(180, id)
         case .lockDelay(let row): writer.tagged(11, row.bytes)
         case .keyLockDelay(let row): writer.tagged(170, row.bytes)
         case .restoreDelay(let row): writer.tagged(45, row.bytes)

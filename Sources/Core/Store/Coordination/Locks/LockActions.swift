@@ -40,12 +40,14 @@ package struct AcquireLock: LockAction {
 
     package func apply(in state: inout Keyspace, for id: RequestID) throws(Rejection) -> LockOutcome {
         if let known = state.lockOutcome(of: id) { return known }
-        if let lease = request.lease, state.lease(lease) == nil || state.predatesRestore(lease: lease) {
+        if let lease = request.lease,
+            state.lease(lease)?.isExpiring != false || state.predatesRestore(lease: lease)
+        {
             throw .coordination(.leaseNotFound(lease))
         }
         let stored = state.coordination.lock(lock)
         if lock.kind == .semaphore {
-            guard let stored else { throw .lock(.notFound(lock)) }
+            guard let stored, stored.permits > 0 else { throw .lock(.notFound(lock)) }
             guard request.permits <= stored.permits else {
                 throw .lock(.tooManyPermits(lock, requested: request.permits, permits: stored.permits))
             }
@@ -64,6 +66,7 @@ package struct AcquireLock: LockAction {
         guard row.waiters < Limits.lockWaiters else { throw .lock(.tooManyWaiters(lock)) }
         let waiter = state.coordination.enqueue(request, id, at: time, row)
         if request.lease == nil { state.coordination.setOwner(user, ofWaiter: waiter) }
+        if state.rules.expiresWaiters { state.startLease(ofLockWaiter: LockWaiterRow(request, id, at: time)) }
         // Only election candidates have priorities. For locks and semaphores, a new waiter is always last in
         // the queue.
         return .waiting(position: lock.kind == .election ? state.coordination.position(of: waiter) : last)
@@ -89,7 +92,8 @@ package struct ReleaseLock: LockAction {
         guard let hold = state.hold(lock, token) else {
             // Released tokens are not stored, so a repeated release cannot be recognized exactly. Treat any
             // number issued so far as already released, unless it is the current token of another lock.
-            guard token <= state.coordination.lastNumber, !state.coordination.contains(RowKey(token: token))
+            guard state.coordination.mayHaveIssued(token: token),
+                !state.coordination.contains(RowKey(token: token))
             else {
                 throw .lock(.notHolder(lock, token: token))
             }
@@ -115,10 +119,9 @@ package struct RenewLock: LockAction {
     package var permission: RequiredPermission { RequiredPermission(.acquire, lock) }
 
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> LockOutcome {
-        guard let hold = state.hold(lock, token), !state.predatesRestore(lease: hold.lease) else {
-            throw .lock(.notHolder(lock, token: token))
-        }
-        _ = try? RenewLease(id: hold.lease, timeToLive: nil).apply(in: &state, for: request)
+        guard let hold = state.hold(lock, token),
+            (try? RenewLease(id: hold.lease, timeToLive: nil).apply(in: &state, for: request)) != nil
+        else { throw .lock(.notHolder(lock, token: token)) }
         return .renewed(state.grant(lock, token, hold))
     }
 }

@@ -98,7 +98,7 @@ public enum LockCause: String, SpecifiedCause {
         case .takenAway: "the lock was force-released or deleted"
         case .withdrawn: "the request was abandoned before the client received the response"
         case .waitOver: "the client's wait for the lock timed out"
-        case .leaseEnded: "the lease of the holder or waiter ended"
+        case .leaseEnded: "the lease of the holder or waiter ended, or the waiter's client was gone"
         case .refused: "the semaphore was deleted or has fewer permits than requested"
         }
     }

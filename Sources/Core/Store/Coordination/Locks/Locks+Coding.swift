@@ -232,6 +232,7 @@ extension LockRejection: BinaryCodable {
         case .tooManyPermits(let lock, let wanted, let permits): writer.tagged(5, lock, wanted, permits)
         case .leaseEnded(let lock, let lease): writer.tagged(6, lock, lease)
         case .delayedKey(let key, let delay): writer.tagged(7, key, delay)
+        case .waiterExpired(let lock): writer.tagged(180, lock)
         }
     }
 
@@ -250,6 +251,7 @@ extension LockRejection: BinaryCodable {
             var conflict: LockConflict = try LockConflict(reading: &reader)
             conflict.restoreDelay = try RestoreDelay(reading: &reader)
             self = .held(conflict)
+        case 180: self = .waiterExpired(try LockID(reading: &reader))
         default: throw .malformed
         }
     }

@@ -16,7 +16,7 @@ extension Keyspace {
             recordLockLease(milliseconds: waiter.timeToLive)
         }
         if isPlanted(.tokenRepeats) { coordination.lastNumber -= 1 }
-        let token = coordination.nextNumber()
+        let token = coordination.nextToken()
         let hold = LockHolderRow(
             request: waiter.request, owner: waiter.owner, mode: waiter.mode, permits: waiter.permits,
             value: waiter.value, lease: lease, since: lastTime, revision: revision)
@@ -78,7 +78,9 @@ extension Keyspace {
                     row, .tooManyPermits(lock, requested: waiter.permits, permits: state.permits))
                 continue
             }
-            guard state.admits(lock.kind, waiter.mode, permits: waiter.permits), restoreDelay(of: lock) == nil
+            let time: WallTime = lastTime
+            guard state.admits(lock.kind, waiter.mode, permits: waiter.permits),
+                restoreDelay(of: lock) == nil, coordination.confirmWaiter(waiter.request, at: time)
             else {
                 return
             }
@@ -135,6 +137,7 @@ extension Coordination {
         disarm(waiter.timer)
         if let lease = waiter.lease { detachHold(row, of: lease) }
         if waiter.request != .none { untrackRequest(waiter.request) }
+        detachWaiter(waiter.request)
         remove(row)
         removeOwner(ofWaiter: row)
         if let cause { recordTransition(lock, waiter.owner, 0, from: .waiting, to: .outside, cause) }
@@ -151,7 +154,7 @@ extension Coordination {
         let cause: LockCause =
             switch reason {
             case .held: .waitOver
-            case .leaseEnded: .leaseEnded
+            case .leaseEnded, .waiterExpired: .leaseEnded
             default: .refused
             }
         defer { notifications.append(.settled(waiter.request, .lock(.waitFailed(reason)))) }

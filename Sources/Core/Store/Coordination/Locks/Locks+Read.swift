@@ -38,6 +38,7 @@ public struct LockQueueEntry: Sendable, Equatable {
     public let position: Int
     /// The timer that ends the wait.
     public let timer: UInt64
+    package let request: RequestID
 }
 
 extension Keyspace {
@@ -83,14 +84,16 @@ extension Keyspace {
                 LockQueueEntry(
                     owner: waiter.owner, mode: waiter.mode, permits: waiter.permits, value: waiter.value,
                     priority: .max - priority, since: waiter.since, position: found.count + 1,
-                    timer: waiter.timer))
+                    timer: waiter.timer, request: waiter.request))
             return found.count < limit
         }
         return found
     }
 
-    /// Returns whether the lock is currently held with this token.
-    public func isHeld(_ lock: LockID, token: UInt64) -> Bool { coordination.contains(lock.hold(token)) }
+    /// Returns whether the lock is currently held with this token, and has not been broken.
+    public func isHeld(_ lock: LockID, token: UInt64) -> Bool {
+        coordination.bytes(RowKey(token: token)) == lock.hold(token).bytes
+    }
 
     /// Returns the grant with this token, or nil if the token is not current.
     public func grant(of lock: LockID, token: UInt64) -> LockGrant? {

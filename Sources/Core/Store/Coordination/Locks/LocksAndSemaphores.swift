@@ -134,6 +134,8 @@ public enum LockRejection: Sendable, Equatable {
     case tooManyPermits(LockID, requested: UInt64, permits: UInt64)
     /// The request's lease ended while it was waiting.
     case leaseEnded(LockID, lease: String)
+    /// No node confirmed in time that the waiting client was still connected.
+    case waiterExpired(LockID)
     /// After a restore, an earlier client may still believe that it holds this key as a lock.
     case delayedKey([UInt8], RestoreDelay)
 }
