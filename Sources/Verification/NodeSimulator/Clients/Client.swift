@@ -1,3 +1,4 @@
+import JSON
 import Primitives
 import Simulator
 
@@ -82,6 +83,14 @@ final class Client {
         let response: Response = try await retry(Request(line, body))
         try Invariant.response.require(response.isSuccess, "\(line) gets \(response)")
         return response
+    }
+
+    /// Returns until when the client may rely on the grant that its last attempt has got.
+    func validUntil(_ grant: JSONValue) throws -> Instant {
+        guard let milliseconds = grant["valid_ms"]?.integer else {
+            throw Invariant.response.violation("a grant lacks valid_ms")
+        }
+        return sentAt + .milliseconds(Int(milliseconds))
     }
 
     private func connect(_ port: Int, to target: Machine?) -> Connection {

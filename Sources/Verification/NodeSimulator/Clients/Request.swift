@@ -15,6 +15,7 @@ struct Request: CustomStringConvertible {
     /// The method and the target.
     let line: String
     let body: String
+    var idempotencyKey: String?
     private let namespace: String
 
     /// `namespace` selects the port of the etcd or Consul API.
@@ -31,6 +32,7 @@ struct Request: CustomStringConvertible {
     func encoded(token: String?) -> [UInt8] {
         var lines: [String] = ["\(line) HTTP/1.1", "Host: localhost", "Content-Length: \(body.utf8.count)"]
         if let token { lines.append("Authorization: Bearer \(token)") }
+        if let idempotencyKey { lines.append("Idempotency-Key: \(idempotencyKey)") }
         if body.hasPrefix("{") { lines.append("Content-Type: application/json") }
         return Array((lines + ["", body]).joined(separator: "\r\n").utf8)
     }

@@ -49,8 +49,9 @@ final class AvailabilityWorkload: Workload {
 
     private func holdLock(at machine: Machine, _ client: Client) async throws {
         client.node = machine
+        let query: String = "ttl=\(RenewedLock.ttlSeconds)s&hold&on_disconnect=revoke"
         let (head, stream) = try await client.open(
-            Request("POST \(path)/locks/\(machine.name)/acquire?ttl=\(RenewedLock.ttlSeconds)s&hold"))
+            Request("POST \(path)/locks/\(machine.name)/acquire?\(query)"))
         defer { stream.close() }
         try Invariant.response.require(head.isSuccess, "a hold at \(machine.name) gets \(head)")
         while !isStopping {

@@ -15,8 +15,11 @@ final class LockWorkload: Workload {
 
     /// By lock, the client that may rely on it, and until when.
     private var holders: [String: (client: Client, until: Instant)] = [:]
+    /// By lock, the highest token that a client has got.
+    var newestGrants: [String: (token: Int64, receivedAt: Instant)] = [:]
 
     override func start() {
+        for namespace in Cluster.namespaces { startWaiters(in: namespace) }
         for access in KeyAccess.all {
             for usesHold in [false, access.api == .native] {
                 loop(pausingUpTo: .seconds(2)) { [self] client in
@@ -32,7 +35,7 @@ final class LockWorkload: Workload {
         "lock-\(access.api)\(access.namespace.dropFirst("/ns/".count))"
     }
 
-    private func claim(_ lock: String, for client: Client, until: Instant) throws {
+    func claim(_ lock: String, for client: Client, until: Instant) throws {
         guard until > scheduler.now else { return }
         if let other = holders[lock], other.client !== client {
             try Invariant.exclusion.require(other.until <= scheduler.now, "\(lock) has two holders")
@@ -40,7 +43,7 @@ final class LockWorkload: Workload {
         holders[lock] = (client, until)
     }
 
-    private func abandon(_ lock: String, for client: Client) {
+    func abandon(_ lock: String, for client: Client) {
         if holders[lock]?.client === client { holders[lock] = nil }
     }
 

@@ -21,7 +21,7 @@ extension CoverageMark {
         .barrierBroken: "barrier broke while a participant was waiting, because a lease ended",
         .barrierRefusedBroken: "participant arrived at a broken barrier",
         .barrierReset: "barrier was reset while a participant was waiting",
-        .barrierWaitTimedOut: "participant's wait at a barrier timed out, but its arrival still counts",
+        .barrierWaitTimedOut: "participant's wait at a barrier timed out",
         .barrierArrivedTwice: "participant arrived again at a barrier where it was already waiting",
         .barrierLeftTogether: "participant waited until all participants had left the barrier",
         .barrierPartyGone: "arrival at a barrier withdrawn because the client disconnected",
@@ -118,6 +118,7 @@ final class FenceCoverage: SimulationEventListener {
             case .released: coverage.hit(.barrierReleased)
             case .broken(let how): recordBreak(how.cause)
             case .arrived: coverage.hit(ghost.isFiring ? .barrierWaitTimedOut : .barrierArrivedTwice)
+            case .withdrawn: coverage.hit(.barrierWaitTimedOut, if: ghost.isFiring)
             case .left(_, let left, let all): coverage.hit(.barrierLeftTogether, if: left == all)
             default: break
             }

@@ -74,6 +74,8 @@ struct BarrierModel {
         var index = 0
         var hasLeft = false
         var isNotified = false
+        /// When the arrival stops counting, as the store reports it.
+        var expiresAt: WallTime?
     }
 
     struct Barrier: Equatable {
@@ -95,6 +97,8 @@ struct BarrierModel {
     }
 
     var barriers: [String: Barrier] = [:]
+    /// The time of the current log entry.
+    var time: WallTime = WallTime(milliseconds: 0)
     /// The results of the waiting requests that the current log entry completed.
     var ended: [RequestID: ExpectedResult] = [:]
 
@@ -115,7 +119,9 @@ struct BarrierModel {
                 let settings = BarrierSettings { $0.parties = command.arrival.parties }
                 barriers[command.barrier] = Barrier(name: command.barrier, settings: settings)
             }
-            let result = change(command.barrier) { $0.arrive(command.arrival, request, &$1) }
+            let result = change(command.barrier) { [time] in
+                $0.arrive(command.arrival, request, at: time, &$1)
+            }
             if isNew, result.isRejection { barriers[command.barrier] = nil }
             return result
         case let command as LeaveBarrier:
@@ -182,6 +188,15 @@ struct BarrierModel {
         for name in barriers.keys {
             guard var barrier = barriers[name] else { continue }
             if let index = barrier.arrivedMembers.firstIndex(where: { $0.request == request }) {
+                if barrier.arrivedMembers[index].expiresAt != nil {
+                    barriers[name]?.arrivedMembers.remove(at: index)
+                    // The number of arrivals depends on the order of the entry's timers.
+                    guard case .withdrawn(let generation, let arrived, let parties) = result else {
+                        return false
+                    }
+                    return generation == barrier.generation && parties == barrier.settings.parties
+                        && arrived < parties - 1
+                }
                 barrier.arrivedMembers[index].request = nil
                 barriers[name] = barrier
                 return result
@@ -215,7 +230,7 @@ extension BarrierModel.Barrier {
     }
 
     fileprivate mutating func arrive(
-        _ command: Arrival, _ request: RequestID, _ ended: inout Ended
+        _ command: Arrival, _ request: RequestID, at time: WallTime, _ ended: inout Ended
     ) -> BarrierModel.ExpectedResult {
         if command.parties > 0, command.parties != settings.parties {
             return .refused(.partiesMismatch(name, parties: settings.parties))
@@ -234,6 +249,13 @@ extension BarrierModel.Barrier {
                 released, index: old.map { releasedMembers[$0].index }, parties: releasedMembers.count)
         }
         if let old { markLeft(old, &ended) }
+        if arrivedMembers.count + 1 == settings.parties,
+            !arrivedMembers.contains(where: { $0.name == command.member })
+        {
+            for member in arrivedMembers where member.expiresAt.map({ $0 <= time }) == true {
+                _ = leave(member.name, 0, .none, &ended)
+            }
+        }
         let index = arrivedMembers.firstIndex { $0.name == command.member } ?? arrivedMembers.endIndex
         if index == arrivedMembers.endIndex {
             arrivedMembers.append(BarrierModel.Member(name: command.member))

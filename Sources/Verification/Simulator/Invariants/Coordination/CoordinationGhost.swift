@@ -16,6 +16,8 @@ struct CoordinationGhost: Sendable {
         var state: Store.Barrier
         var arrivedMembers: [BarrierMember]
         var releasedMembers: [BarrierMember]
+        /// When the arrivals expire, by member name.
+        var expiries: [String: WallTime] = [:]
     }
 
     /// The entry's command, without the fencing tokens that guard it.
@@ -24,7 +26,13 @@ struct CoordinationGhost: Sendable {
     var fences: [Fence] = []
     /// The notifications that the entry produced.
     var notifications: [Coordination.Notification]
+    /// The format level, which selects the rules of the entry.
+    var level: FormatLevel
+    /// The time in the log after the entry.
+    var time: WallTime
     var leases: [Lease]
+    /// The leases of the requests that wait for locks.
+    var waiterLeases: [RequestID: WaiterLease] = [:]
     var locks: [LockSnapshot]
     var queues: [Queue]
     var barriers: [Barrier]
@@ -63,6 +71,8 @@ struct CoordinationGhost: Sendable {
             self.command.operation = operation
         }
         self.notifications = notifications
+        level = keyspace.agreedLevel
+        time = keyspace.lastTime
         leases = keyspace.leases(limit: 1000)
         queues = keyspace.queues(limit: 100)
         barriers = keyspace.barriers(limit: 100).map { state in
@@ -86,6 +96,14 @@ struct CoordinationGhost: Sendable {
         keys = [:]
         if case .success(let page) = keyspace.range(.prefix([CoordinationClient.keyPrefix]), limit: 100) {
             for item in page.items { keys[item.key] = .some(item.lease) }
+        }
+        for waiter in locks.flatMap(\.waiters) {
+            waiterLeases[waiter.request] = keyspace.coordination.lease(ofWaiter: waiter.request)
+        }
+        for index in barriers.indices {
+            for member in barriers[index].arrivedMembers {
+                barriers[index].expiries[member.name] = keyspace.coordination.expiry(of: member)
+            }
         }
     }
 

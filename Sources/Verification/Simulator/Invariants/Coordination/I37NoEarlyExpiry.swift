@@ -36,6 +36,11 @@ final class NoEarlyExpiry: DurationInvariant {
             switch outcome {
             case .waitFailed(.held):
                 try require(known.wait, elapsedAt: now, "the lock wait of request \(request)")
+            case .waitFailed(.waiterExpired):
+                try require(
+                    TimedSpan(since: known.wait.since, milliseconds: WaiterLease.minRetention),
+                    elapsedAt: now,
+                    "the place of request \(request) in a lock's queue")
             case .granted(let grant): try record(grant, timeToLive: known.timeToLive, now)
             default: break
             }
@@ -47,6 +52,11 @@ final class NoEarlyExpiry: DurationInvariant {
             else { continue }
             switch outcome {
             case .arrived: try require(known, elapsedAt: now, "the wait of request \(request) at a barrier")
+            case .withdrawn:
+                let milliseconds: Int64 = min(known.milliseconds, WaiterLease.arrivalLifetime)
+                try require(
+                    TimedSpan(since: known.since, milliseconds: milliseconds), elapsedAt: now,
+                    "the arrival of request \(request) at a barrier")
             case .left(_, let left, let all) where left < all:
                 try require(known, elapsedAt: now, "the wait of request \(request) to leave a barrier")
             default: break

@@ -20,7 +20,7 @@ final class LocksMatchModel: CoordinationInvariant {
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
     ) throws(Violation) {
         if applied.ownOutcome != nil { try apply(applied, ghost, term, index) }
-        model.grantWaiters()
+        model.grantWaiters(at: ghost.time)
         try compare(ghost, index)
     }
 
@@ -53,6 +53,8 @@ final class LocksMatchModel: CoordinationInvariant {
             try require(
                 model.leases[id] == nil,
                 "entry \(index) was rejected with lease not found, but lease \(id) is live")
+        case (.increment(let key, _), .incremented?) where ghost.level >= FormatLevel(6):
+            if key.first == CoordinationClient.keyPrefix { model.put(key, under: model.keys[key] ?? nil) }
         case (.put(let key, _, _, _), .put?), (.increment(let key, _), .incremented?):
             if key.first == CoordinationClient.keyPrefix { model.put(key, under: nil) }
         case (.delete(let key, _, _, _), .deleted?):
@@ -174,7 +176,7 @@ final class LocksMatchModel: CoordinationInvariant {
     // MARK: Comparing with the store
 
     private func compare(_ ghost: CoordinationGhost, _ index: LogIndex) throws(Violation) {
-        for lock in ghost.locks { try compare(lock, index) }
+        for lock in ghost.locks { try compare(lock, ghost, index) }
         let known = Set(ghost.locks.map(\.state.lock))
         for (name, lock) in model.locks where !lock.isEmpty && !known.contains(name) {
             throw violation("after entry \(index) the store lacks \(name); expected \(lock)")
@@ -198,7 +200,9 @@ final class LocksMatchModel: CoordinationInvariant {
         )
     }
 
-    private func compare(_ lock: CoordinationGhost.LockSnapshot, _ index: LogIndex) throws(Violation) {
+    private func compare(
+        _ lock: CoordinationGhost.LockSnapshot, _ ghost: CoordinationGhost, _ index: LogIndex
+    ) throws(Violation) {
         let name = lock.state.lock
         guard var expected = model.locks[name] else {
             throw violation(
@@ -233,8 +237,13 @@ final class LocksMatchModel: CoordinationInvariant {
             "after entry \(index) the store has lock state \(lock.state); expected \(expected)")
         expected.delay = lock.state.delay
         for waiter in lock.waiters {
+            let lease: WaiterLease? = ghost.waiterLeases[waiter.request]
+            try require(
+                lease != nil || ghost.level < FormatLevel(6),
+                "after entry \(index), the waiter \(waiter.owner) for \(name) never expires")
             if let index = expected.waiters.firstIndex(where: { $0.owner == waiter.owner }) {
                 expected.waiters[index].timer = waiter.timer
+                expected.waiters[index].waiterLease = lease
             }
         }
         for position in expected.holders.indices where expected.holders[position].token == 0 {

@@ -23,6 +23,7 @@ final class BarriersMatchModel: CoordinationInvariant {
         let liveLeases = Set(ghost.leases.map(\.id))
         defer { leases = liveLeases }
         model.ended = [:]
+        model.time = ghost.time
         var settled: [RequestID: BarrierModel.ExpectedResult] = [:]
         for case .settled(let request, .done(let result)) in ghost.notifications {
             if let outcome = result.value as? BarrierOutcome {
@@ -64,7 +65,7 @@ final class BarriersMatchModel: CoordinationInvariant {
     ) throws(Violation) {
         for (request, expected) in settled {
             switch expected {
-            case .arrived: break
+            case .arrived, .withdrawn: break
             case .left(_, let left, let parties) where left < parties: break
             default: continue
             }
@@ -76,6 +77,12 @@ final class BarriersMatchModel: CoordinationInvariant {
                 """
             )
             settled[request] = nil
+        }
+        for barrier in ghost.barriers {
+            let present: Set<String> = Set(barrier.arrivedMembers.map(\.name))
+            model.barriers[barrier.state.name]?.arrivedMembers.removeAll {
+                $0.request == nil && $0.expiresAt != nil && !present.contains($0.name)
+            }
         }
         let known = Set(ghost.barriers.map(\.state.name))
         for (name, barrier) in model.barriers where barrier.settings.timeToLive > 0 && !known.contains(name) {
@@ -99,6 +106,14 @@ final class BarriersMatchModel: CoordinationInvariant {
                     && here.elementsEqual(expected.arrivedMembers, by: Self.isSame)
                     && barrier.releasedMembers.elementsEqual(expected.releasedMembers, by: Self.isSame),
                 "after entry \(index) the store has \(barrier); expected \(expected)")
+            for (position, member) in expected.arrivedMembers.enumerated() {
+                let expiry: WallTime? = barrier.expiries[member.name]
+                try require(
+                    (expiry != nil)
+                        == (ghost.level >= FormatLevel(6) && (member.request != nil || member.lease == nil)),
+                    "after entry \(index), the arrival of \(member.name) has the wrong owner")
+                model.barriers[state.name]?.arrivedMembers[position].expiresAt = expiry
+            }
         }
     }
 

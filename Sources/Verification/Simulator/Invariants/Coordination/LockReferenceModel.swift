@@ -25,6 +25,10 @@ struct LockReferenceModel {
         var token: UInt64 = 0
         /// The timer for the wait timeout.
         var timer: UInt64 = 0
+        /// The lease of a waiter, which no simulated node renews.
+        var waiterLease: WaiterLease?
+        /// Whether the waiter's turn came when its lease was no longer valid.
+        var isUnconfirmed: Bool = false
     }
 
     struct LockEntry: Equatable {
@@ -166,7 +170,7 @@ struct LockReferenceModel {
         for number in numbers {
             expired += leases.filter { $0.value.timer == number }.keys
             for lock in locks.keys {
-                locks[lock]?.waiters.removeAll { $0.timer == number }
+                locks[lock]?.waiters.removeAll { $0.timer == number || $0.waiterLease?.timer == number }
                 if locks[lock]?.delay == number { locks[lock]?.delay = nil }
             }
         }
@@ -175,7 +179,7 @@ struct LockReferenceModel {
     }
 
     /// Grants locks to eligible waiters, by priority and then in log order. No waiter skips the queue.
-    mutating func grantWaiters() {
+    mutating func grantWaiters(at time: WallTime) {
         for lock in locks.keys {
             guard var state = locks[lock] else { continue }
             while let index = state.next {
@@ -185,6 +189,10 @@ struct LockReferenceModel {
                     continue
                 }
                 guard state.admits(lock.kind, first) else { break }
+                if let lease = first.waiterLease, first.isUnconfirmed || lease.validUntil <= time {
+                    state.waiters[index].isUnconfirmed = true
+                    break
+                }
                 state.holders.append(state.waiters.remove(at: index))
             }
             locks[lock] = state.isEmpty ? nil : state
