@@ -33,6 +33,30 @@ import Testing
         #expect(hasHeartbeat == [false, false, false, false, true, false, false])
     }
 
+    @Test(arguments: [#"{"error":{"code":"no_quorum"}}"#, #"{"bye":"shutting_down"}"#])
+    func `a merged watch that ends within a revision sends no position`(last: String) throws {
+        let merger = try start(request(.get, "/watch?from=1"))
+        let head = HTTP.Response(status: 200)
+        for shard in 0..<3 { merger.receive(head: head, body: [], isLast: false, from: shard) }
+        _ = output(of: merger)
+        let lines = #"{"revision":2,"events":[],"more":true}"# + "\n\(last)\n"
+        merger.receive(head: nil, body: Array(lines.utf8), isLast: true, from: 0)
+        let bytes: [UInt8] = if case .end(let bytes)? = merger.next() { bytes } else { [] }
+        #expect(try bytes.split(separator: 10).map { try JSONValue(parsing: $0)["position"] } == [nil, nil])
+    }
+
+    @Test func `an export whose shard fails is broken off`() throws {
+        let merger = try start(request(.get, "/kv", ["Accept": "application/x-ndjson"]))
+        let page = Array(#"{"revision":2,"items":[{"key":"a"}],"next":"x"}"#.utf8)
+        for shard in 0..<3 {
+            merger.receive(head: HTTP.Response(status: 200), body: page, isLast: true, from: shard)
+        }
+        while merger.next() != nil {}
+        merger.fail(Problem(.namespaceUnavailable), from: 0)
+        let last: [UInt8] = if case .abort(let bytes)? = merger.next() { bytes } else { [] }
+        #expect(try JSONValue(parsing: last)["error"]?["code"]?.string == "namespace_unavailable")
+    }
+
     @Test(arguments: [
         (["pending", "applied", "expired"], "applied"), (["never", "expired", "never"], "expired"),
         (["never", "pending", "never"], "pending"), (["never", "never", "never"], "never"),

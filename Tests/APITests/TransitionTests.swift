@@ -63,7 +63,7 @@ import WatchProtocol
         #expect(line["time"]?.string == "1970-01-01T00:00:00.000Z")
         #expect(line["hlc"]?.string == "1970-01-01T00:00:00.005Z/0003")
         let event = String(decoding: api.line(of: record, .events), as: UTF8.self)
-        #expect(event.hasPrefix("id: 18f2a-7\nevent: transition\ndata: {") && event.hasSuffix("}\n\n"))
+        #expect(event.hasPrefix("event: transition\ndata: {") && event.hasSuffix("}\n\n"))
     }
 
     @Test func `/spec describes each algorithm's states, transitions and messages`() throws {

@@ -51,6 +51,12 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(try watch(.get, "/watch", ["Last-Event-ID": "0"]).start == .from(Revision(1)))
     }
 
+    @Test(arguments: ["p44-9f", "044"])
+    func `a position overrides the start in the URL`(position: String) throws {
+        #expect(try watch(.get, "/watch?snapshot&from=\(position)").start == .from(Revision(44)))
+        #expect(try watch(.get, "/watch?from=3", ["Last-Event-ID": position]).start == .from(Revision(44)))
+    }
+
     @Test func `Accept selects server-sent events or NDJSON`() throws {
         #expect(try watch(.get, "/watch", ["Accept": "text/event-stream"]).filter.format == .events)
         #expect(try watch(.get, "/watch", ["Accept": "*/*"]).filter.format == .lines)
@@ -75,7 +81,7 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
     @Test(arguments: [
         ("/watch?from=0", "bad_request"), ("/watch?from=x", "bad_request"),
         ("/watch?from=1&snapshot", "bad_request"), ("/watch?key=a&prefix=b", "bad_request"),
-        ("/watch?key=", "bad_key"), ("/watch?start=b&end=a", "bad_request"),
+        ("/watch?key=", "bad_request"), ("/watch?start=b&end=a", "bad_request"),
         ("/watch?only=both", "bad_request"), ("/watch?max=0", "bad_request"),
         ("/watch?wait=soon", "bad_duration"), ("/watch?bookmarks=1ms", "bad_duration"),
         ("/watch?rev=3", "unknown_parameter"), ("/watch?prefx=a", "unknown_parameter"),
@@ -144,6 +150,13 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(try fixture.get("/watch?from=5")?.status == 200)
         #expect(try fixture.get("/watch", ["Last-Event-ID": "3"])?.status == 410)
         #expect(try fixture.get("/watch", ["Last-Event-ID": "4"])?.status == 200)
+    }
+
+    @Test(arguments: ["/watch", "/locks/a/watch", "/watch/services/a"], ["p2-9f", "p1.1"])
+    func `a position that the store has not issued returns 410`(path: String, position: String) throws {
+        for accept in ["application/x-ndjson", "text/event-stream"] {
+            #expect(try Fixture().get("\(path)?from=\(position)", ["Accept": accept])?.status == 410)
+        }
     }
 
     @Test func `a mid-stream error is encoded in the stream's format`() throws {

@@ -78,7 +78,7 @@ restarted() { tells "$l" "algorithm=link&subject=n$f" "connected>connected resta
 check "the link tells of the new process" within 20 restarted
 reborn() { told "$l" "algorithm=membership&subject=n$f" | grep -qE ">alive restarted"; }
 check "membership, too" within 20 reborn
-same "an id of the last process is not known to the next" "null" "$(curl -sN -m 5 "$(url "$f")/transitions?after=$first&max=1" | head -n 1 | jq -r .cause)"
+same "a position of the last process is refused by the next" 410 "$(status "$(url "$f")/transitions?from=$first&max=1")"
 for i in $NODES; do check "n$i told nothing but what is stated" stated "$i"; done
 
 same "the number of streams and what they ask for is checked" "400 400 400" "$(status "$(url 1)/transitions?algorithm=paxos") $(status "$(url 1)/transitions?after=x") $(status "$(url 1)/transitions?max=0")"

@@ -28,7 +28,7 @@ for n in $NODES; do
     has_lines() { [ "$(wc -l <"$WORK/lines.$n")" = 3 ]; }
     wait "$jobs"; soon 5 has_lines || bad "not three lines"; soon 5 is_metric "$n" parley_watchers 0 || bad "n$n still has watches"
     same "lines on n$n" "put config/db=new$n|delete config/db=null|put config/db=host=db1|" "$(tr '\n' '|' <"$WORK/lines.$n")"
-    same "events on n$n" "id: $from|id: $((from + 1))|id: $((from + 2))" "$(grep '^id: ' "$WORK/events.$n" | tail -3 | tr '\n' '|' | sed 's/|$//')"
+    same "events on n$n" "$((from + 1)) $((from + 2)) $((from + 3))" "$(sed -n 's/^id: p\(.*\)-.*/\1/p' "$WORK/events.$n" | tail -3 | xargs)"
     same "many ranges on n$n" "x x x" "$(jq -r .watch "$WORK/many.$n" | tr '\n' ' ' | sed 's/ $//')"
     same "from the past on n$n" "new$n host=db1" "$(get "$P/watch?key=config/db&from=$from&only=put&max=2" | jq -r '.events[].value' | tr '\n' ' ' | sed 's/ $//')"
     same "previous values on n$n" "new$n" "$(get "$P/watch?key=config/db&from=$((from + 1))&prev&max=1" | jq -r '.events[].prev.value')"
@@ -38,7 +38,7 @@ done
 same "a revision to come" "$(($(revision) + 2)) $(($(revision) + 2))" "$(
     curl -sN -m 10 "$(url 1)/watch?prefix=&from=$(($(revision) + 2))&max=1" >"$WORK/future" & job=$!
     sleep 0.3; put a 1; put a 2; wait $job; jq -r '.waiting_for // .revision' "$WORK/future" | xargs)"
-same "a browser goes on after the last event it knows" 1 "$(curl -sN -m 2 -H 'Accept: text/event-stream' -H 'Last-Event-ID: 3' "$(url 2)/watch?prefix=" | grep -c '^id: 4$' || true)"
+same "a browser goes on after the last event it knows" 1 "$(curl -sN -m 2 -H 'Accept: text/event-stream' -H 'Last-Event-ID: 3' "$(url 2)/watch?prefix=" | grep -c '^data: {"revision":4,' || true)"
 
 # One consumer that goes from node to node, by the last id that it has, while leaders are killed and started again.
 from=$(revision)
@@ -75,7 +75,7 @@ wait "$writer"
 l=$(leader)
 wanted=$(get "$(url "$l")/watch?prefix=seq/&from=$((from + 1))&wait=1s" | jq -r '.revision as $r | .events[]? | "\($r) \(.key)"')
 last=$(tail -1 <<<"$wanted" | cut -d ' ' -f 1)
-soon 10 grep -q "^id: $last$" "$WORK/consumed" || bad "the consumer never saw revision $last"
+soon 10 grep -q "^id: p$((last + 1))-" "$WORK/consumed" || bad "the consumer never saw revision $last"
 touch "$WORK/stop"; wait "$consumer"
 consumed=$(sed -n 's/^data: //p' "$WORK/consumed" | jq -r '.revision as $r | .events[]? | "\($r) \(.key)"')
 check "400 keys were written ($(wc -l <<<"$wanted") changes)" [ "$(awk '{ print $2 }' <<<"$wanted" | sort -u | wc -l)" = 400 ]

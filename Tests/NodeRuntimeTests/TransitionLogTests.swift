@@ -103,8 +103,24 @@ import Watches
         #expect(source.next(limit: .max).count == 1)
         for number in 0...TransitionLog.capacity { grant("l\(number)") }
         let chunk = source.next(limit: .max)
-        #expect(lines(chunk) == 65 && chunk.count == 64, "one line says that some were missed")
+        #expect(lines(chunk) == 1 && chunk.count == 0 && chunk.isLast, "an error ends the stream")
         #expect(lines(follow(after: trail.placed, isKnown: false).next(limit: .max)) == 1)
         #expect(follow().next(limit: .max).count == 64, "what went before is not missed")
+    }
+
+    @Test func `a position is refused by another log, and after a gap`() {
+        func resume(_ numbers: [UInt64], in history: UInt32) -> LogSource<ReadableTransitions> {
+            LogSource(
+                ReadableTransitions(trail) { nil }, TransitionQuery(), after: (0, true),
+                from: StreamPosition(numbers, history: history), .lines, api)
+        }
+        for name in ["a", "b", "c"] { grant(name) }
+        let source = resume([1], in: trail.history)
+        #expect(source.refusal == nil && source.next(limit: .max).count == 2)
+        #expect(resume([1], in: trail.history &+ 1).refusal?.code == .compacted)
+        for number in 0..<TransitionLog.capacity { grant("l\(number)") }
+        #expect(resume([1], in: trail.history).refusal?.code == .compacted)
+        #expect(resume([3], in: trail.history).refusal == nil)
+        #expect(resume([1, 3], in: trail.history).refusal == nil, "they were gone at the first request")
     }
 }

@@ -3,23 +3,18 @@ import Primitives
 import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct WatchHistoryTests {
-    @Test func `a blocking watch passes a node without a history, and ends in another history`() throws {
+    @Test func `a blocking watch resumes at its last position, and ends in another history`() throws {
         let node = try FakeEndpoint(
-            .response(200, fields: ["Parley-History: a"], body: "{\"bookmark\":1}\n"),
-            .response(200, body: "{\"bookmark\":2}\n"),
-            .response(200, fields: ["Parley-History: b"], body: "{\"bookmark\":3}\n"))
+            .response(
+                200, fields: ["Parley-Revision: 1"], body: #"{"revision":2,"events":[],"more":true}"# + "\n"),
+            .response(200, body: #"{"bookmark":2,"position":"p3-a"}"# + "\n"),
+            .response(200, body: #"{"error":{"status":410,"code":"compacted"}}"# + "\n"))
         defer { node.stop() }
         let stream = ChangeStream(
-            [], from: 1, endpoints: try Endpoint.list(node.url).get(), timeout: .seconds(9))
-        var count = 0
-        let error = #expect(throws: ClientError.self) {
-            try stream.follow(
-                pause: {},
-                { _ in
-                    count += 1
-                    return count < 3
-                })
-        }
-        #expect(error?.rejectionCode == "future_revision" && count == 2)
+            [], at: .now, endpoints: try Endpoint.list(node.url).get(), timeout: .seconds(9))
+        let error = #expect(throws: ClientError.self) { try stream.follow(pause: {}, { _ in true }) }
+        #expect(error?.rejectionCode == "compacted")
+        let starts = node.lines.map { $0.split(separator: " ")[1].split(separator: "&").dropFirst().joined() }
+        #expect(starts == ["", "from=2", "from=p3-a"])
     }
 }

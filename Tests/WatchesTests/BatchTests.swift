@@ -10,6 +10,7 @@ import Watches
         var reference = ReferenceLog()
         var member = Member()
         for token in 1...3_000 as ClosedRange<UInt64> { member.add(token, .key("k")) }
+        _ = member.take()
         for number in 1...8 { reference.put("k", "\(number)") }
         member.apply(reference.log)
         member.step()

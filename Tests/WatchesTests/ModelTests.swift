@@ -32,6 +32,8 @@ private struct Client {
 
     /// Verifies one line.
     mutating func verify(_ line: JSONValue, _ reference: ReferenceLog) {
+        let last: UInt64? = line["bookmark"]?.unsigned ?? line["revision"]?.unsigned
+        #expect(line["position"]?.string == (line["more"] == nil ? last.map { "0\($0 + 1)" } : nil))
         if let bookmark = line["bookmark"]?.unsigned {
             #expect(!isInside, "a bookmark within a revision")
             if let items = wasSnapshot {

@@ -21,10 +21,11 @@ import WatchProtocol
         let effects = member.settle()
         #expect(
             effects.text == """
+                {"bookmark":1,"time":"1970-01-01T00:00:00.000Z","position":"02"}
                 {"revision":2,"time":"1970-01-01T00:00:00.001Z","events":[{"type":"put","key":"a/1","value":"x",\
-                "create_revision":2,"version":1}]}
+                "create_revision":2,"version":1}],"position":"03"}
                 {"revision":4,"time":"1970-01-01T00:00:00.003Z","events":[{"type":"delete","key":"a/1",\
-                "cause":"user"}]}
+                "cause":"user"}],"position":"05"}
 
                 """)
     }
@@ -42,7 +43,7 @@ import WatchProtocol
             member.take().text == """
                 id: 1
                 event: bookmark
-                data: {"bookmark":1,"time":"1970-01-01T00:00:00.000Z"}
+                data: {"bookmark":1,"time":"1970-01-01T00:00:00.000Z","position":"02"}
 
 
                 """)
@@ -60,6 +61,7 @@ import WatchProtocol
         for token in 1...1000 as ClosedRange<UInt64> {
             member.add(token, [.key("a/1"), .prefix("a/"), .prefix("")][Int(token % 3)])
         }
+        _ = member.take()
         account.put("a/1", "x")
         member.apply(account.log)
         member.step()
@@ -238,6 +240,7 @@ import WatchProtocol
         var request = WatchRequest.key("k")
         request.bookmarkInterval = .milliseconds(500)
         member.add(1, request)
+        _ = member.take()
         var bookmarks = 0
         for turn in 1...100 {
             account.put(turn % 2 == 0 ? "k" : "other", "x")
@@ -299,13 +302,14 @@ import WatchProtocol
         member.add(1, .prefix("a/"))
         member.add(2, .prefix("b/"))
         member.add(3, .prefix("a/019"))
+        _ = member.take()
         account.batch((100..<300).map { ("a/0\($0)", "value") })
         account.put("b/1", "x")
         member.apply(account.log)
         let effects = member.settle()
         let lines = effects.lines(1)
         #expect(lines.count > 4 && lines.dropLast().allSatisfy { $0["more"]?.bool == true })
-        #expect(lines.last?["more"] == nil)
+        #expect(lines.last?["more"] == nil && lines.count { $0["position"] != nil } == 1)
         #expect(lines.reduce(0) { $0 + ($1["events"]?.elements?.count ?? 0) } == 200)
         #expect(effects.revisions(2) == [3])
         #expect(effects.lines(3).reduce(0) { $0 + ($1["events"]?.elements?.count ?? 0) } == 10)
@@ -371,6 +375,7 @@ import WatchProtocol
         account.put("k", "1")
         member.apply(account.log)
         member.add(1, .prefix(""))
+        _ = member.take()
         member.watches.endAll(at: .zero, wall: WallTime(milliseconds: 0), into: &member.effects)
         let effects = member.take()
         #expect(effects.lines(1).map { $0["bye"]?.string } == ["shutting_down"])

@@ -15,28 +15,48 @@ func readLog(
     var client = try connection.client(waiting: .seconds(20))
     var poller = try LongPoller(connection)
     var (last, remaining) = (after, limit)
+    var position: String?
+    var hasMissed: Bool = false
+    // Fetch the existing records; if there are none, wait for the next one.
+    var waits: Bool = false
     while remaining > 0 {
-        // Fetch the existing records; if there are none, wait for the next one.
-        var records: [JSONValue] = []
-        for (limit, wait) in [(min(remaining, 500), "0s"), (1, LongPoller.waitParameter)]
-        where records.isEmpty {
-            guard wait == "0s" || follows else { return }
-            var page = request
-            page.query += queryItems(("max", "\(limit)"), ("wait", wait), ("after", last))
-            let sentRequest = page
-            let body =
+        var page: ParleyRequest = request
+        page.query += queryItems(
+            ("max", "\(waits ? 1 : min(remaining, 500))"), ("wait", waits ? LongPoller.waitParameter : "0s"),
+            position == nil ? ("after", last) : ("from", position))
+        let body: [UInt8]
+        do throws(CommandFailure) {
+            body =
                 follows
-                ? try poller.poll(sentRequest).body
-                : try withClientErrors { () throws(ClientError) in try client.sendChecked(sentRequest).body }
-            records = body.split(separator: 10).compactMap { try? JSONValue(parsing: Array($0)) }
-                .filter { $0["hb"] == nil }
+                ? try poller.poll(page).body
+                : try withClientErrors { [page] () throws(ClientError) in try client.sendChecked(page).body }
+        } catch {
+            // If the position was not the cause, the next request fails as well.
+            guard position.take() != nil else { throw error }
+            hasMissed = true
+            continue
         }
-        for record in records {
-            show(record, connection, line)
+        let lines: [JSONValue] = body.split(separator: 10).compactMap { try? JSONValue(parsing: Array($0)) }
+        if lines.first?["missed"] != nil { (hasMissed, last) = (true, nil) }
+        if exchange(&hasMissed, with: false) {
+            show(.object([.init("missed", .bool(true))]), connection, line)
+        }
+        let before: Int = remaining
+        for record in lines {
+            position = record.text("position") ?? position
             guard let id = record.text("id") else { continue }
+            show(record, connection, line)
             last = id
             remaining -= 1
         }
+        let error: JSONValue? = lines.last?["error"]
+        // The next request reports a gap.
+        if error?.number("status") == 410 { continue }
+        if !follows, error != nil || lines.last?["bye"] != nil {
+            throw CommandFailure(.unavailable, error?.text("detail") ?? "the node is stopping")
+        }
+        waits = remaining == before
+        if waits, !follows { return }
     }
 }
 

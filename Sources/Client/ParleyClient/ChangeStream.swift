@@ -35,15 +35,11 @@ public final class ChangeStream {
     private let watchesLockState: Bool
     /// The first change not yet delivered; nil while the stream must start with a snapshot.
     private var next: WatchPosition?
-    private var history: WatchHistory = WatchHistory()
     /// The `wait` parameter of the next request. A node counts as failed if its response has not ended after
     /// this time plus `timeout`.
     private var waitTime = ChangeStream.shortWait
     /// Whether the node began a stream for the last request, even if its only line was an error.
     private var wasAccepted: Bool = false
-    /// Whether the caller has already reached the cluster, so that even the first connection is retried
-    /// indefinitely.
-    package var isEstablished = false
 
     private static let shortWait = Instant.TimeAmount.seconds(5)
     private static let snapshotWait = Instant.TimeAmount.seconds(25)
@@ -57,7 +53,7 @@ public final class ChangeStream {
         timeout: Instant.TimeAmount
     ) { self.init(query, at: revision.map { .revision($0) }, endpoints: endpoints, timeout: timeout) }
 
-    /// Like ``init(_:from:endpoints:timeout:)``, but can also start at a position in a sharded namespace.
+    /// Like ``init(_:from:endpoints:timeout:)``, but can also start at a position, or now.
     public init(
         _ query: [(name: String, value: String?)], at position: WatchPosition?, endpoints: [Endpoint],
         timeout: Instant.TimeAmount
@@ -102,7 +98,6 @@ public final class ChangeStream {
         _ reconnection: Reconnection, _ pause: () -> Void, _ body: (Line) -> Bool
     ) throws(ClientError) {
         var reconnection = reconnection
-        if isEstablished { reconnection.assumeConnected() }
         while true {
             let endpoint = reconnection.endpoint
             do throws(ClientError) { try endpoint.identity?.blockUntilReady() } catch {
@@ -144,7 +139,7 @@ public final class ChangeStream {
     {
         var watchRequest = baseRequest
         watchRequest.query.append(("wait", "\(waitTime.milliseconds)ms"))
-        if !watchesLockState {
+        if !watchesLockState, next != .now {
             watchRequest.query.append(next.map { ("from", "\($0)") } ?? ("snapshot", nil))
         }
         var request = CurlRequest("GET", endpoint.url + watchRequest.target)
@@ -153,7 +148,7 @@ public final class ChangeStream {
         var input: [UInt8] = []
         var end: Result<RequestOutcome, ClientError>?
         var lastLine: ContinuousClock.Instant?
-        let first = next
+        var first = next
         var hasData = false
         // If data arrived but no complete snapshot or revision did, the request's `wait` parameter cut the
         // response short. Increase it for the next request.
@@ -166,12 +161,13 @@ public final class ChangeStream {
         }
         let response: CurlResponse
         do throws(CurlError) {
-            response = try http.perform(request, header: WatchHistory.header) { code, id, chunk in
+            response = try http.perform(request, header: "parley-revision") { code, revision, chunk in
                 input.append(contentsOf: chunk)
                 guard code == 200 else { return input.count < 1 << 20 }
                 wasAccepted = true
-                if let problem = history.connect(to: id, at: endpoint, isResuming: next != nil) {
-                    end = .success(.rejected(problem))
+                if next == .now, let position = WatchPosition(afterRevision: revision.flatMap { UInt64($0) })
+                {
+                    (next, first) = (position, position)
                 }
                 var start = 0
                 while end == nil, let lineEnd = input[start...].firstIndex(of: UInt8(ascii: "\n")) {
@@ -221,7 +217,7 @@ public final class ChangeStream {
             return .success(.rejected(Problem(response)))
         }
         let wantsMore = body(line)
-        recordPosition(line.json)
+        next = WatchPosition(after: line.json) ?? next
         guard wantsMore else { return .success(.stopped) }
         return line.json["bye"] == nil
             ? nil
@@ -229,44 +225,9 @@ public final class ChangeStream {
                 .failed(
                     endpoint.namespace == nil ? "the node is stopping" : "the replica is stopping or moving"))
     }
-
-    /// Updates the revision from which the stream resumes, based on a received line.
-    private func recordPosition(_ json: JSONValue) {
-        if let position = json.text("position") { return next = .shards(position) }
-        if let bookmark = json.number("bookmark") {
-            if case .revision(let known)? = next, known > bookmark { return }
-            next = .revision(bookmark + 1)
-        }
-        if let revision = json.number("revision"), json["events"] != nil, json["more"] == nil {
-            next = .revision(revision + 1)
-        }
-    }
-}
-
-/// Where a watch starts.
-public enum WatchPosition: Sendable, Equatable, CustomStringConvertible {
-    /// At this revision.
-    case revision(UInt64)
-    /// At the opaque `position` of a list or a watch that spans the shards of a namespace.
-    case shards(String)
-
-    /// The value of the `from` parameter.
-    public var description: String {
-        switch self {
-        case .revision(let revision): "\(revision)"
-        case .shards(let position): position
-        }
-    }
 }
 
 extension ClusterClient {
-    /// Returns the position from which a watch sees every later change, also in a sharded namespace.
-    public mutating func watchPosition() throws(ClientError) -> WatchPosition {
-        let response = try sendChecked(ParleyRequest("GET", "/kv", query: [("prefix", ""), ("count", nil)]))
-        if let position = try response.json().text("position") { return .shards(position) }
-        return .revision(try response.json().requiredNumber("revision", in: response) + 1)
-    }
-
     /// Returns the store's current revision. A watch that starts at the following revision misses no change.
     public mutating func revision() throws(ClientError) -> UInt64 {
         let response = try sendChecked(ParleyRequest("GET", "/kv", query: [("prefix", ""), ("count", nil)]))

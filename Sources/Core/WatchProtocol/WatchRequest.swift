@@ -78,7 +78,7 @@ public struct WatchRequest: Sendable {
     public var start: Start
     /// The number of revisions after which the stream ends, or nil for no limit.
     public var maxRevisions: Int?
-    /// The time after which the stream ends, or nil for no limit.
+    /// The time after which the stream ends, or nil for no limit. It first completes a snapshot or revision.
     public var wait: Instant.TimeAmount?
     /// The maximum interval between bookmarks (progress notifications). If nil, bookmarks are sent only when
     /// the stream is idle.

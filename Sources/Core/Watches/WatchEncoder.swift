@@ -20,17 +20,23 @@ struct Selection: Hashable, Sendable {
     var more = false
 }
 
-enum WatchEncoder {
+struct WatchEncoder: Sendable {
+    /// The history that positions name.
+    var history: UInt32?
+    /// Whether the store is a shard. Release 0.5.0 would add a second position to the lines that it merges,
+    /// so a shard sends only positions with a history, which that release never sees.
+    var isShard: Bool = false
+
     /// The approximate size of a line without its changes.
-    private static let lineOverhead: Int = 100
+    private static let lineOverhead: Int = 140
 
     /// Encodes changes of one revision, one line per matching watched range. All lines of a revision except
     /// the last have `more` set, so that a client can tell when it has the whole revision.
-    static func lines(
+    func lines(
         _ selection: Selection, of revision: Revision, for filter: WatchFilter, in keyspace: Keyspace
     ) -> [UInt8] {
         var output: [UInt8] = []
-        output.reserveCapacity(lineOverhead + keyspace.cost(of: selection, for: filter))
+        output.reserveCapacity(Self.lineOverhead + keyspace.cost(of: selection, for: filter))
         var rest = selection.hits[...]
         while let first = rest.first {
             let end = rest.firstIndex { $0.part != first.part } ?? rest.endIndex
@@ -53,7 +59,7 @@ enum WatchEncoder {
 
     /// Encodes a line without changes that ends a revision. It is needed when the previous line had `more`
     /// set but no further change matched.
-    static func end(of revision: Revision, for filter: WatchFilter) -> [UInt8] {
+    func end(of revision: Revision, for filter: WatchFilter) -> [UInt8] {
         var output: [UInt8] = []
         line("change", id: revision, filter.format, to: &output) { json in
             head(revision, nil, filter.parts[filter.parts.count - 1].id, to: &json)
@@ -65,7 +71,7 @@ enum WatchEncoder {
     }
 
     /// Writes one change.
-    private static func event(
+    private func event(
         at changeIndex: Int, of part: WatchRange, in keyspace: Keyspace, to json: inout JSONWriter
     ) {
         let change = keyspace.change(at: changeIndex)
@@ -86,7 +92,7 @@ enum WatchEncoder {
     }
 
     /// Encodes part of the snapshot of current keys with which a stream starts.
-    static func items(
+    func items(
         _ rows: [Row], at revision: Revision, of part: WatchRange, _ format: WatchFormat
     ) -> [UInt8] {
         var output: [UInt8] = []
@@ -97,11 +103,12 @@ enum WatchEncoder {
             for row in rows { item(row, withValue: !part.isKeysOnly, to: &json) }
             json.endArray()
             json.field("snapshot", true)
+            json.field("more", true)
         }
         return output
     }
 
-    private static func item(_ row: Row, withValue: Bool, to json: inout JSONWriter) {
+    private func item(_ row: Row, withValue: Bool, to json: inout JSONWriter) {
         json.beginObject()
         contents(of: row, withValue: withValue, to: &json)
         json.field("revision", row.modRevision.rawValue)
@@ -109,7 +116,7 @@ enum WatchEncoder {
         json.endObject()
     }
 
-    private static func contents(of row: Row, withValue: Bool, to json: inout JSONWriter) {
+    private func contents(of row: Row, withValue: Bool, to json: inout JSONWriter) {
         // Safe: the row keeps the bytes alive.
         withExtendedLifetime(row) {
             let key: UnsafeBufferPointer<UInt8> = unsafe row.fields.key
@@ -119,7 +126,7 @@ enum WatchEncoder {
         }
     }
 
-    private static func metadata(of row: Row, to json: inout JSONWriter) {
+    private func metadata(of row: Row, to json: inout JSONWriter) {
         json.name(plain: "create_revision")
         json.number(row.createRevision.rawValue)
         json.name(plain: "version")
@@ -128,7 +135,7 @@ enum WatchEncoder {
     }
 
     /// Encodes a bookmark: a progress notification that all changes up to `revision` have been sent.
-    static func bookmark(
+    func bookmark(
         _ revision: Revision, at wall: WallTime, _ format: WatchFormat, endsSnapshot: Bool = false
     ) -> [UInt8] {
         var output: [UInt8] = []
@@ -142,7 +149,7 @@ enum WatchEncoder {
 
     /// Encodes the heartbeat of a stream that starts at a future revision. Other streams send a progress
     /// bookmark instead, but this one has no progress to report yet.
-    static func waiting(for revision: Revision, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
+    func waiting(for revision: Revision, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
         guard format == .lines else { return Array(": hb\n\n".utf8) }
         var output: [UInt8] = []
         line("", id: nil, format, to: &output) { json in
@@ -153,7 +160,7 @@ enum WatchEncoder {
     }
 
     /// Encodes the shutdown message. `revision` is the last one that was sent completely.
-    static func bye(after revision: Revision?, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
+    func bye(after revision: Revision?, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
         var output: [UInt8] = []
         if format == .events { output += Array("retry: 1000\n".utf8) }
         line("bye", id: revision, format, to: &output) { json in
@@ -164,7 +171,7 @@ enum WatchEncoder {
         return output
     }
 
-    private static func head(
+    private func head(
         _ revision: Revision, _ time: WallTime?, _ id: String?, to json: inout JSONWriter
     ) {
         if let id { json.field("watch", id) }
@@ -175,16 +182,26 @@ enum WatchEncoder {
         json.string(time.rfc3339)
     }
 
-    private static func line(
+    /// Writes one line. `id` is the revision that the line completes, if any.
+    private func line(
         _ event: String, id: Revision?, _ format: WatchFormat, to output: inout [UInt8],
         _ members: (inout JSONWriter) -> Void
     ) {
+        var position: StreamPosition?
+        if let id, history != nil || !isShard {
+            position = StreamPosition([id.next.rawValue], history: history)
+        }
         if format == .events {
-            if let id { output += "id: \(id)\n".utf8 }
+            if let position, history != nil {
+                output += "id: \(position)\n".utf8
+            } else if let id {
+                output += "id: \(id)\n".utf8
+            }
             output += "event: \(event)\ndata: ".utf8
         }
         var json = JSONWriter(continuing: exchange(&output, with: []))
         format.write(to: &json, members)
         output = json.take()
+        position?.add(toLastItemOf: &output, format)
     }
 }

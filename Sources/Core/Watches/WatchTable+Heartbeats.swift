@@ -35,8 +35,12 @@ extension WatchTable {
             watchers[Int(slot)].scheduled = TimerWheel.none
             guard watchers[Int(slot)].state != .free else { continue }
             if watchers[Int(slot)].end <= now {
-                finish(slot, at: now, wall: wall, into: &effects)
-                continue
+                guard watchers[Int(slot)].state == .snapshot || watchers[Int(slot)].isMidRevision else {
+                    finish(slot, at: now, wall: wall, into: &effects)
+                    continue
+                }
+                // A regular end would pass a part of a snapshot or revision off as the whole.
+                watchers[Int(slot)].end = now + .milliseconds(100)
             }
             if dueAt(slot) <= now { sendHeartbeat(slot, at: now, wall: wall, &bookmarks, into: &effects) }
             schedule(slot)
@@ -61,11 +65,11 @@ extension WatchTable {
             if let written = bookmarks[format], written.revision == revision {
                 piece = written.piece
             } else {
-                piece = WatchEncoder.bookmark(revision, at: wall, format)
+                piece = encoder.bookmark(revision, at: wall, format)
                 bookmarks[format] = (revision, piece)
             }
         } else if watchers[Int(slot)].state == .ahead {
-            piece = WatchEncoder.waiting(for: watchers[Int(slot)].next, at: wall, format)
+            piece = encoder.waiting(for: watchers[Int(slot)].next, at: wall, format)
         } else {
             return
         }
@@ -78,9 +82,9 @@ extension WatchTable {
     private mutating func finish(
         _ slot: UInt32, at now: Instant, wall: WallTime, into effects: inout [WatchEffect]
     ) {
-        if let revision = lastSentRevision(to: slot), !watchers[Int(slot)].isMidRevision {
+        if let revision = lastSentRevision(to: slot) {
             send(
-                WatchEncoder.bookmark(revision, at: wall, filter(of: slot).format), to: slot, at: now,
+                encoder.bookmark(revision, at: wall, filter(of: slot).format), to: slot, at: now,
                 into: &effects)
         }
         effects.append(.end(watchers[Int(slot)].token))

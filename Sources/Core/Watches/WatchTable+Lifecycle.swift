@@ -13,6 +13,7 @@ extension WatchTable {
     ) {
         precondition(!isFull && byToken[token] == nil && !request.filter.parts.isEmpty)
         if count == 0 { (frontier, isLate) = (keyspace.revision, false) }
+        encoder.history = keyspace.positionHistory
         var watcher = Watcher()
         watcher.token = token
         watcher.group = joinGroup(request.filter)
@@ -48,11 +49,14 @@ extension WatchTable {
             startCatchUp(slot, .snapshot)
         } else {
             join(slot)
-            // Send the current position at once as a bookmark event, so that a browser that disconnects
-            // before the first change knows where to resume.
-            if request.filter.format == .events, watcher.next <= keyspace.revision.next {
+            // A client that disconnects before the first change must know where to resume. One that asks
+            // for a number of revisions may count the lines.
+            let format: WatchFormat = request.filter.format
+            let needsPosition: Bool =
+                format == .events || request.start == .now && request.maxRevisions == nil
+            if needsPosition, watcher.next <= keyspace.revision.next {
                 send(
-                    WatchEncoder.bookmark(watcher.next.previous, at: wall, .events), to: slot, at: now,
+                    encoder.bookmark(watcher.next.previous, at: wall, format), to: slot, at: now,
                     into: &effects)
             }
         }
@@ -73,7 +77,9 @@ extension WatchTable {
     /// Ends all streams with a message that the node is shutting down.
     public mutating func endAll(at now: Instant, wall: WallTime, into effects: inout [WatchEffect]) {
         for slot in watchers.indices.map(UInt32.init) where watchers[Int(slot)].state != .free {
-            let bye = WatchEncoder.bye(after: lastSentRevision(to: slot), at: wall, filter(of: slot).format)
+            // A position would make the client apply the part of a revision that it has.
+            let complete: Revision? = watchers[Int(slot)].isMidRevision ? nil : lastSentRevision(to: slot)
+            let bye = encoder.bye(after: complete, at: wall, filter(of: slot).format)
             send(bye, to: slot, at: now, into: &effects)
             effects.append(.end(watchers[Int(slot)].token))
             remove(slot: slot)

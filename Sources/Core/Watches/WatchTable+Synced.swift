@@ -12,6 +12,7 @@ extension WatchTable {
     ) {
         freeEmptyGroups(ranges: limits.removalsPerStep)
         guard count > 0 else { return }
+        if encoder.history == nil { encoder.history = keyspace.positionHistory }
         if frontier < keyspace.revision { advanceSharedReader(keyspace, at: now, into: &effects) }
         if !queue.isEmpty { runCatchUpReaders(keyspace, at: now, wall: wall, into: &effects) }
         if wheel.deadline <= now { handleDeadlines(at: now, wall: wall, into: &effects) }
@@ -177,7 +178,7 @@ extension WatchTable {
         _ selection: Selection, _ revision: Revision, _ filter: WatchFilter, _ keyspace: Keyspace
     ) -> [UInt8] {
         counters.written += 1
-        return WatchEncoder.lines(selection, of: revision, for: filter, in: keyspace)
+        return encoder.lines(selection, of: revision, for: filter, in: keyspace)
     }
 
     private mutating func deliverAll(

@@ -91,7 +91,7 @@ extension WatchTable {
             }
             slice.changes -= rows.count
             if !rows.isEmpty {
-                let chunk = WatchEncoder.items(rows, at: reader.keyspace.revision, of: part, filter.format)
+                let chunk = encoder.items(rows, at: reader.keyspace.revision, of: part, filter.format)
                 slice.bytes -= chunk.count
                 guard checkCapacity(slot, chunk.count) else { return .full }
                 send(chunk, to: slot, at: now, into: &effects)
@@ -100,7 +100,7 @@ extension WatchTable {
             if !more { reader.part += 1 }
             snapshots[slot] = reader
         }
-        let bookmark = WatchEncoder.bookmark(
+        let bookmark = encoder.bookmark(
             reader.keyspace.revision, at: wall, filter.format, endsSnapshot: true)
         guard checkCapacity(slot, bookmark.count) else { return .full }
         send(bookmark, to: slot, at: now, into: &effects)
@@ -207,7 +207,7 @@ extension WatchTable {
         if !selection.hits.isEmpty {
             bytes = write(selection, revision, group.filter, keyspace)
         } else if isLast {
-            bytes = watcher.isMidRevision ? WatchEncoder.end(of: revision, for: group.filter) : []
+            bytes = watcher.isMidRevision ? encoder.end(of: revision, for: group.filter) : []
         }
         slice.bytes -= bytes.count
         if watcher.done == 0, isLast, group.count > 1 {

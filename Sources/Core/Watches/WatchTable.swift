@@ -115,15 +115,17 @@ public struct WatchTable: Sendable {
     var reportRequests: [UInt32] = []
     var snapshots: [UInt32: SnapshotReader] = [:]
     var chunkCache = ChunkCache()
+    var encoder: WatchEncoder
     var wheel: TimerWheel
     var due: [(slot: UInt32, tick: Int64)] = []
     /// Empty between steps, and kept for its memory.
     var spareBatches: [UInt32: RevisionBatch] = [:]
     private let addressOnly = AddressOnlyMarker()
 
-    /// Creates an empty table.
-    public init(limits: Limits = Limits(), at now: Instant) {
+    /// Creates an empty table. `isShard` is whether the store is a shard of a namespace.
+    public init(limits: Limits = Limits(), isShard: Bool = false, at now: Instant) {
         self.limits = limits
+        encoder = WatchEncoder(isShard: isShard)
         wheel = TimerWheel(at: now)
     }
 

@@ -9,6 +9,8 @@ package protocol StreamableLog: AnyObject {
     associatedtype Query
 
     static var topic: StreamTopic { get }
+    /// A random number, which tells this log's positions from those of other nodes, processes and replicas.
+    var history: UInt32 { get }
     /// The position of the last record. Positions are strictly increasing.
     var lastPosition: UInt64 { get }
     /// Returns the position up to which records matching `query` have been evicted from the log.
@@ -21,15 +23,19 @@ package protocol StreamableLog: AnyObject {
 
 /// A batch of lines for a stream.
 package struct LogChunk {
-    package var lines: [UInt8] = []
-    package var count = 0
+    /// Each record's position and line.
+    package private(set) var items: [(position: UInt64, line: [UInt8])] = []
+    private(set) var byteCount: Int = 0
     /// The stream's position after these lines.
     package var position: UInt64
     /// Whether more lines are already available.
     package var hasMore: Bool
 
-    init(lines: [UInt8] = [], count: Int = 0, position: UInt64, hasMore: Bool) {
-        (self.lines, self.count, self.position, self.hasMore) = (lines, count, position, hasMore)
+    init(position: UInt64, hasMore: Bool) { (self.position, self.hasMore) = (position, hasMore) }
+
+    mutating func append(_ line: [UInt8], at position: UInt64) {
+        items.append((position, line))
+        byteCount += line.count
     }
 
     /// Renders the records in `found`, stopping at about `bytes` bytes. `isCut` means that more records match
@@ -40,10 +46,9 @@ package struct LogChunk {
     ) {
         self.init(position: lastPosition, hasMore: false)
         for record in found.records {
-            lines += line(record)
-            count += 1
-            guard lines.count > bytes || count == found.records.count else { continue }
-            guard count < found.records.count || found.isCut else { return }
+            append(line(record), at: id(record).number)
+            guard byteCount > bytes || items.count == found.records.count else { continue }
+            guard items.count < found.records.count || found.isCut else { return }
             (position, hasMore) = (id(record).number, true)
             return
         }

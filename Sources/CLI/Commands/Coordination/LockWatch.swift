@@ -29,9 +29,10 @@ func watchLockState(
         try stream.follow(pause: pauseBeforeReconnecting, reporting: reportConnection) { line in
             // Skip heartbeat lines, which have no `name`. Also skip a repeated state, which a reconnected
             // stream starts with.
-            guard line.json["name"] != nil, line.bytes != last else { return true }
-            last = line.bytes
-            Terminal.write(line.bytes + [10])
+            let state: [UInt8] = line.json.replacing("position", with: nil).serialized()
+            guard line.json["name"] != nil, state != last else { return true }
+            last = state
+            Terminal.write(state + [10])
             remaining -= 1
             return remaining > 0
         }

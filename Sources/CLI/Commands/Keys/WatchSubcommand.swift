@@ -23,15 +23,15 @@ struct Watch: ParsableCommand, AcceptsRawBytes {
 
             If a node fails, the watch resumes at the next endpoint. No change is skipped, and only the \
             changes of an interrupted revision are repeated. It reconnects until it is stopped, and \
-            reports that on standard error. Exits with 1 if the next revision has been compacted, and with \
-            5 if no node responds at the start.
+            reports that on standard error. Exits with 1 if the next revision has been compacted or the data \
+            has been replaced, and with 5 if no node responds at the start.
             """)
 
     @Option(help: "Watch this key.") var key: String?
     @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix: String?
     @Option(
         help: ArgumentHelp(
-            "Start at this revision, or at a position in a sharded namespace.", valueName: "revision"))
+            "Start at this revision, or at a position that --json has printed.", valueName: "revision"))
     var from: WatchPosition?
     @Flag(help: "Start with the current keys and values.") var snapshot = false
     @Option(help: ArgumentHelp("Only puts, or only deletions.", valueName: "put|delete")) var only: String?
@@ -57,13 +57,9 @@ struct Watch: ParsableCommand, AcceptsRawBytes {
     }
 
     func run() throws {
-        var client = try connection.client()
-        var begin = from
-        if begin == nil, !snapshot {
-            begin = try withClientErrors { () throws(ClientError) in try client.watchPosition() }
-        }
-        let stream = ChangeStream(query, at: begin, endpoints: client.endpoints, timeout: client.timeout)
-        stream.isEstablished = from == nil && !snapshot
+        let client = try connection.client()
+        let stream = ChangeStream(
+            query, at: snapshot ? nil : from ?? .now, endpoints: client.endpoints, timeout: client.timeout)
         let runner = command.isEmpty ? nil : try ChangeRunner(command, endpoints: client.endpoints)
         var remaining = max ?? .max
         try withClientErrors { () throws(ClientError) in
@@ -110,10 +106,10 @@ struct Watch: ParsableCommand, AcceptsRawBytes {
 extension WatchPosition: ExpressibleByArgument {
     /// Parses a revision or a position.
     public init?(argument: String) {
-        guard
-            let position = UInt64(argument).map(Self.revision)
-                ?? (argument.hasPrefix("p") ? .shards(argument) : nil)
-        else { return nil }
+        let isPosition: Bool = argument.hasPrefix("p") || argument.hasPrefix("0") && UInt64(argument) ?? 0 > 0
+        guard let position = isPosition ? .shards(argument) : UInt64(argument).map(Self.revision) else {
+            return nil
+        }
         self = position
     }
 }

@@ -44,7 +44,7 @@ extension AsyncParley {
 
     private func watch(_ selection: (String, String), from revision: UInt64?) -> Results<Change> {
         Results {
-            let reader = RevisionReader(sender, selection, start: revision.map { .from($0) } ?? .now)
+            let reader = RevisionReader(sender, selection, start: revision.map { .revision($0) } ?? .now)
             return { try await reader.next() }
         }
     }
@@ -53,7 +53,7 @@ extension AsyncParley {
     /// After a compaction or a restore, it continues with the current state.
     public func mirror(prefix: String) -> Results<Snapshot> {
         Results {
-            let reader = RevisionReader(sender, ("prefix", prefix), start: .snapshot)
+            let reader = RevisionReader(sender, ("prefix", prefix), start: nil)
             var snapshot = Snapshot()
             return {
                 do {
@@ -61,10 +61,8 @@ extension AsyncParley {
                         snapshot.storage[change.key.rawBytes] = change.entry
                     }
                     return [snapshot]
-                } catch ClientError.refused(let problem)
-                    where ["compacted", "future_revision"].contains(problem.code)
-                {
-                    (snapshot, reader.position) = (Snapshot(), .snapshot)
+                } catch ClientError.refused(let problem) where problem.status == 410 {
+                    (snapshot, reader.position) = (Snapshot(), nil)
                     return []
                 }
             }

@@ -106,7 +106,7 @@ final class ForwardedRequest: RelayedWork {
         // A watch changes nothing, even if it is a POST.
         let error: Problem =
             problem.code == .outcomeUnknown ? Problem(.namespaceUnavailable, problem.detail) : problem
-        end(service.services.responder.api.lastLine(error, format, context: .init(revision: .zero)))
+        end(service.services.responder.api.lastLine(error, format, context: nil))
     }
 
     private func end(_ last: [UInt8]) {

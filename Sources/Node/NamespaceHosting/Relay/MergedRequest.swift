@@ -111,6 +111,10 @@ final class MergedRequest: RelayedWork {
         case .end(let last):
             end()
             writer.end(last)
+        case .abort(let last):
+            writer.write(last)
+            end()
+            writer.transport.close(writer.handle)
         case .pause: service.pause(writer.handle)
         }
         return false

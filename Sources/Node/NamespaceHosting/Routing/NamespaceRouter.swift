@@ -317,7 +317,7 @@ final class NamespaceRouter: EnvironmentAccess {
         }
         // Parse the body, and multiply the request, only for a known user.
         responder.admit(pending, .denialsOnly) { [self] _ in
-            switch quick ?? router.route(pending.request) {
+            switch quick ?? router.naming(shards, in: root.core.keyspace).route(pending.request) {
             case .shard(let index, let request):
                 pending.request = request
                 select(index, of: sharding, for: pending)

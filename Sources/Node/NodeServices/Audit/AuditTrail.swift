@@ -1,5 +1,6 @@
 // An in-memory record of the most recent mutating requests and rejected requests.
 package import API
+import Platform
 package import Primitives
 import Store
 package import WatchProtocol
@@ -111,6 +112,7 @@ package final class AuditTrail: StreamableLog, AuditSink {
     }
 
     package static let topic = StreamTopic.audit
+    package let history: UInt32 = UInt32(truncatingIfNeeded: Entropy.seed())
     /// Identifies this run of the node; it changes with each restart.
     private let process: UInt64
     private var changes = RecordRing(), rejections = RecordRing()

@@ -14,6 +14,7 @@ package final class EventLayer: StreamableLog {
     /// The origins and publication timestamps of the events received since the last ``takeArrived()``.
     private(set) var arrived: [(origin: NodeID, stamp: Stamp)] = []
     package static let topic = StreamTopic.events
+    package let history: UInt32 = UInt32(truncatingIfNeeded: Entropy.seed())
     /// Whether an event has arrived since the last call of `takeHasNewEvents()`.
     private var hasNewEvents = false
     private var nameOf: (NodeID) -> String
@@ -90,13 +91,10 @@ package final class EventLayer: StreamableLog {
         let found = events.stored(topic: query.topic, after: position, limit: limit)
         var chunk = LogChunk(position: lastPosition, hasMore: false)
         for (count, event) in found.enumerated() {
-            if let view = view(of: event) {
-                chunk.lines += api.line(of: view, format)
-                chunk.count += 1
-            }
-            if count + 1 == limit || chunk.lines.count > bytes {
-                return LogChunk(
-                    lines: chunk.lines, count: chunk.count, position: event.position, hasMore: true)
+            if let view = view(of: event) { chunk.append(api.line(of: view, format), at: event.position) }
+            if count + 1 == limit || chunk.byteCount > bytes {
+                (chunk.position, chunk.hasMore) = (event.position, true)
+                break
             }
         }
         return chunk

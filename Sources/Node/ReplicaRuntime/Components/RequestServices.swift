@@ -1,5 +1,6 @@
 package import Admission
 package import NodeServices
+import Platform
 import Workers
 
 /// The lowest layer of a replica's components: its tables, and the components that send responses.
@@ -70,7 +71,7 @@ package struct RequestServices {
         peerChannel = resources.peerChannel
         queues = resources.queues
         records = resources.records ?? ReplicaRecords(reading: core.environment.configuration)
-        trail = TransitionLog(process: shared.processID)
+        trail = TransitionLog(process: UInt64(clamping: Clock.wallMicroseconds()))
         lagTracker = ReplicaLagTracker(environment: environment, core: core)
         quorum = QuorumMonitor(
             environment: environment, core: core, node: shared.node, lagTracker: lagTracker)

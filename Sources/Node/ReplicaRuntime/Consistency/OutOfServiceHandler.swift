@@ -146,8 +146,9 @@ package final class OutOfServiceHandler: LoopComponent {
         for (handle, request) in inFlight.all where transport.isWaiting(handle) {
             if !request.isConcluded {
                 reject(handle, request.audited.isMutating ? .outcomeUnknown : .outOfService, reason)
-            } else if streams.has(handle) {
-                transport.endStream(handle)
+            } else if let format = streams.format(of: handle) {
+                let problem: Problem = Problem(.outOfService, reason.message(node: configuration.name))
+                transport.endStream(handle, responder.api.lastLine(problem, format, context: nil))
             } else {
                 // Close the connection, so that the client does not mistake the partial body for a complete
                 // one.

@@ -16,14 +16,21 @@ protocol StateSource: StreamSource {
 }
 
 extension StateSource {
+    /// Adds the current position to a state or a bookmark. A browser needs no event ID for states.
+    func withPosition(_ line: [UInt8]) -> [UInt8] {
+        var line: [UInt8] = line
+        bookmarks.core.keyspace.position.add(toLastItemOf: &line, bookmarks.format)
+        return line
+    }
+
     func heartbeat() -> [UInt8] { trailer(isStopping: false) }
 
     func trailer(isStopping: Bool) -> [UInt8] {
         let (revision, time) = (
             bookmarks.core.keyspace.revision, bookmarks.staleness.bookmarkTime
         )
-        return isStopping
-            ? bookmarks.api.lockShutdownLine(revision, at: time, bookmarks.format)
-            : bookmarks.api.lockBookmark(revision, at: time, bookmarks.format)
+        if isStopping { return bookmarks.api.lockShutdownLine(revision, at: time, bookmarks.format) }
+        let line: [UInt8] = bookmarks.api.lockBookmark(revision, at: time, bookmarks.format)
+        return bookmarks.format == .lines ? withPosition(line) : line
     }
 }

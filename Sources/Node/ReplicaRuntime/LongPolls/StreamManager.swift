@@ -35,6 +35,9 @@ package final class StreamManager: LoopComponent {
         _ source: any StreamSource, _ head: consuming HTTP.Response, limit: Int?, wait: Instant.TimeAmount?,
         _ traits: RequestTraits, on handle: RequestHandle
     ) {
+        if let problem = source.refusal {
+            return responder.reject(handle, problem.code, traits, detail: problem.detail)
+        }
         guard sendHead(handle, head, traits, isFull: streams.isFull) else { return }
         let format: WatchFormat = traits.flags.contains(.events) ? .events : .lines
         streams.add(handle, source, format: format, limit: limit, wait: wait, at: now)
@@ -75,7 +78,8 @@ package final class StreamManager: LoopComponent {
             guard let step else { continue }
             if !step.lines.isEmpty, !transport.write(handle, step.lines) {
                 streams.remove(handle)
-                transport.endStream(handle)
+                transport.endStream(
+                    handle, responder.api.lastLine(Problem(.slowConsumer), step.format, context: nil))
                 continue
             }
             step.source.didSend()

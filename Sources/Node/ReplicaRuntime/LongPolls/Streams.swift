@@ -1,5 +1,6 @@
 // Streams of events, transitions, audit records, inbox messages and lock states. One table handles
 // backpressure, limits and heartbeats for all of them.
+package import API
 package import NodeServices
 import Primitives
 import WatchProtocol
@@ -8,6 +9,8 @@ import WatchProtocol
 package protocol StreamSource: AnyObject {
     /// The topic whose notifications wake the stream.
     var topic: StreamTopic { get }
+    /// Why the stream cannot start at the client's position; nil if it can.
+    var refusal: Problem? { get }
     /// Returns the new data, at most `limit` items.
     func next(limit: Int) -> StreamChunk
     /// Called after the last chunk was written to the connection.
@@ -19,6 +22,7 @@ package protocol StreamSource: AnyObject {
 }
 
 extension StreamSource {
+    package var refusal: Problem? { nil }
     package func didSend() {}
     package func trailer(isStopping: Bool) -> [UInt8] { [] }
 }
@@ -70,6 +74,7 @@ package final class Streams {
     /// The data to write to a stream.
     struct Step {
         let source: any StreamSource
+        let format: WatchFormat
         var lines: [UInt8]
         var isOver: Bool
         /// The bytes to send after `lines` if the stream is over.
@@ -100,9 +105,6 @@ package final class Streams {
     func all(of kinds: [StreamTopic.Kind]) -> [(handle: RequestHandle, format: WatchFormat)] {
         streams.compactMap { kinds.contains($1.source.topic.kind) ? ($0, $1.format) : nil }
     }
-
-    /// Whether there is a stream on this connection.
-    func has(_ handle: RequestHandle) -> Bool { streams[handle] != nil }
 
     /// The format of the stream on this connection, if there is one.
     func format(of handle: RequestHandle) -> WatchFormat? { streams[handle]?.format }
@@ -162,7 +164,8 @@ package final class Streams {
         guard var stream = streams[handle], let chunk else { return nil }
         stream.remaining -= chunk.count
         var step = Step(
-            source: stream.source, lines: chunk.lines, isOver: chunk.isLast || stream.remaining <= 0)
+            source: stream.source, format: stream.format, lines: chunk.lines,
+            isOver: chunk.isLast || stream.remaining <= 0)
         // Send the backlog before ending a stream at its deadline.
         let hasTime = chunk.hasMore && now < stream.until + Self.drainTimeout
         if !step.isOver, isStopping || stream.until <= now && !hasTime {

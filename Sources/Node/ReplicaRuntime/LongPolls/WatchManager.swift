@@ -2,6 +2,7 @@ import API
 import HTTP
 import NodeCore
 package import NodeServices
+import NodeSettings
 import Primitives
 import Replication
 import Store
@@ -31,7 +32,8 @@ package final class WatchManager: LoopComponent {
         permissions = services.permissions
         self.staleness = staleness
         self.streamer = streamer
-        table = WatchTable(at: environment.startedAt)
+        let shard: Int? = environment.configuration.namespace.flatMap { Namespace.split($0).shard }
+        table = WatchTable(isShard: shard != nil, at: environment.startedAt)
     }
 
     package func register(with scheduler: TurnScheduler) {

@@ -15,6 +15,7 @@ final class ReadableTransitions: StreamableLog {
         (self.log, self.authorizer) = (log, authorizer)
     }
 
+    var history: UInt32 { log.history }
     var lastPosition: UInt64 { log.placed }
 
     func dropped(_ query: TransitionQuery) -> UInt64 { log.dropped(query) }

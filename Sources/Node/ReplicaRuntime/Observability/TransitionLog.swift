@@ -1,6 +1,7 @@
 // The state transitions of this node's algorithms.
 package import API
 import Clocks
+import Platform
 package import Primitives
 import Store
 
@@ -100,8 +101,9 @@ package final class TransitionLog {
         }
     }
 
-    /// Identifies this run of the node; it changes with each restart.
+    /// Identifies this run of the replica; it changes with each restart.
     let process: UInt64
+    let history: UInt32 = UInt32(truncatingIfNeeded: Entropy.seed())
     /// The total number of records ever appended.
     private(set) var placed: UInt64 = 0
     private var rings: [String: Ring] = [:]

@@ -44,7 +44,8 @@ package final class TransitionRecorder: EnvironmentAccess {
     func stream(_ plan: TransitionPlan, on handle: RequestHandle) {
         let readable = ReadableTransitions(trail) { [unowned self] in permissions.reader(on: handle) }
         let source = LogSource(
-            readable, plan.query, after: trail.position(after: plan.query.after), plan.format,
+            readable, plan.query, after: trail.position(after: plan.query.after), from: plan.query.position,
+            plan.format,
             responder.api)
         streamer.begin(
             source, responder.api.transitionStream(of: plan, context: core.responseContext()),

@@ -47,6 +47,6 @@ final class LockStateSource: StateSource {
         guard line != lastLine else { return StreamChunk() }
         lastLine = line
         states.recordSent()
-        return StreamChunk(lines: line, count: 1)
+        return StreamChunk(lines: withPosition(line), count: 1)
     }
 }

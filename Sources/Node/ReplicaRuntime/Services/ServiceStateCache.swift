@@ -62,6 +62,6 @@ final class ServiceStateSource: StateSource {
         guard index != sentIndex else { return StreamChunk() }
         if states.shouldDefer(view) { return StreamChunk(hasMore: true) }
         sentIndex = index
-        return StreamChunk(lines: states.bytes(of: view), count: 1)
+        return StreamChunk(lines: withPosition(states.bytes(of: view)), count: 1)
     }
 }

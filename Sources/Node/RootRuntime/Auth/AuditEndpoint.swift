@@ -34,7 +34,8 @@ final class AuditEndpoint: EnvironmentAccess {
                     audit: found, of: plan, isComplete: isComplete, context: core.responseContext()))
         case .follow(let format, let limit, let wait):
             streamer.begin(
-                LogSource(auditTrail, plan.query, after: start, format, responder.api),
+                LogSource(
+                    auditTrail, plan.query, after: start, from: plan.query.position, format, responder.api),
                 responder.api.auditStream(format, of: plan, context: core.responseContext()),
                 limit: limit, wait: wait, plan.traits,
                 on: handle)

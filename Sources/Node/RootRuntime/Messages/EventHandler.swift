@@ -73,7 +73,7 @@ final class EventHandler: EnvironmentAccess {
     ) {
         let log = datagrams.events
         let source = LogSource(
-            log, query, after: log.position(after: query.after), format, responder.api)
+            log, query, after: log.position(after: query.after), from: query.position, format, responder.api)
         streamer.begin(
             source, responder.api.eventStream(format, of: plan, context: core.responseContext()),
             limit: limit, wait: wait,

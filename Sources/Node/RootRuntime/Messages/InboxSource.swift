@@ -63,4 +63,5 @@ final class InboxSource: StreamSource {
     }
 
     func heartbeat() -> [UInt8] { responder.api.heartbeatLine(format) }
+    func trailer(isStopping: Bool) -> [UInt8] { isStopping ? responder.api.byeLine(format) : [] }
 }

@@ -30,6 +30,8 @@ public struct AuditQuery: Sendable, Equatable {
     public var user: String?
     /// Selects records after this ID; nil selects all retained records.
     public var after: TransitionID?
+    /// The position from which a stream resumes. It overrides ``after``.
+    public var position: StreamPosition?
 
     /// Creates a filter for audit records.
     public init(user: String? = nil, after: TransitionID? = nil) { (self.user, self.after) = (user, after) }
@@ -37,16 +39,19 @@ public struct AuditQuery: Sendable, Equatable {
 
 extension RouteEntry {
     static let audit = RouteEntry(
-        "audit", .get, "/audit", .admin(.cluster), [.user, .after, .max, .wait]
+        "audit", .get, "/audit", .admin(.cluster), [.user, .from, .after, .max, .wait]
     ) { api, request throws(Problem) in
         let parameters = request.parameters
         var query = AuditQuery(user: try parameters.text(.user))
         query.after = try api.transitionID(parameters.text(.after), "after")
-        let last = request.http.fieldText("last-event-id")
-        if query.after == nil { query.after = try api.transitionID(last, "Last-Event-ID") }
+        query.position = try api.position(request)
+        if query.position == nil, let last = request.http.fieldText("last-event-id") {
+            query.after = try api.transitionID(last, "Last-Event-ID")
+        }
         let end = try api.streamEnd(parameters)
         let isStream =
-            end.wait != nil || request.traits.flags.contains(.lines) || api.prefersEventStream(request.http)
+            end.wait != nil || query.position != nil || request.traits.flags.contains(.lines)
+            || api.prefersEventStream(request.http)
         let format = api.prefersEventStream(request.http) ? WatchFormat.events : .lines
         return .audit(
             AuditPlan(
@@ -58,7 +63,7 @@ extension RouteEntry {
     }
     .parameter(.wait, .streamDuration)
     .parameter(.after, .streamPosition)
-    .errors(.tooManyWatchers)
+    .errors(.compacted, .tooManyWatchers)
 }
 
 extension HTTPAPI {

@@ -227,8 +227,7 @@ extension Parameter {
 extension HTTPAPI {
     /// Renders a record as a stream item or as a line of the audit file.
     public func line(of record: AuditRecord, _ format: WatchFormat) -> [UInt8] {
-        let line = watchLine("request", format) { write(record, to: &$0) }
-        return format == .events ? Array("id: \(record.id)\n".utf8) + line : line
+        watchLine("request", format) { write(record, to: &$0) }
     }
 
     /// Renders an audit file line that reports that `count` records were dropped.

@@ -8,11 +8,11 @@ extension RouteEntry {
         route(.snapshotState, .post, "/state/snapshot", .read(.participants), [.timeout]),
         route(
             .state, .get, "/state", .read(.cluster),
-            Parameter.freshness + [.node, .watch, .after, .max, .wait]
+            Parameter.freshness + [.node, .watch, .from, .after, .max, .wait]
         )
         .parameter(.wait, .streamDuration)
         .parameter(.after, .streamPosition)
-        .errors(.memberNotFound, .tooManyWatchers),
+        .errors(.memberNotFound, .compacted, .tooManyWatchers),
         route(.sendMessage, .post, "/messages", .write(.participants, .recipients), Parameter.sending)
             .parameter(.wait, .init(.choice(["ack"])))
             .parameter(.ttl, .init(.duration(1...Int64(Store.Limits.messageMilliseconds))))
@@ -51,22 +51,24 @@ extension RouteEntry {
             .parameter(.ttl, .init(.duration(1...86_400_000), default: "1h"))
             .errors(.queueFull),
         route(
-            .listEvents, .get, "/events", .watch(.events, .parameter(.topic)), [.topic, .after, .max, .wait]
+            .listEvents, .get, "/events", .watch(.events, .parameter(.topic)),
+            [.topic, .from, .after, .max, .wait]
         )
         .parameter(.wait, .streamDuration)
         .parameter(.after, .init(.anyText))
-        .errors(.tooManyWatchers),
+        .errors(.compacted, .tooManyWatchers),
         route(.showEvent, .get, "/events/{name}", .read(.events, .some))
             .errors(.eventNotFound),
         route(.specifications, .get, "/spec", .anonymous),
         route(.specification, .get, "/spec/{algorithm}", .anonymous)
             .errors(.noSuchRoute),
         route(
-            .transitions, .get, "/transitions", .read(.cluster), [.algorithm, .subject, .after, .max, .wait]
+            .transitions, .get, "/transitions", .read(.cluster),
+            [.algorithm, .subject, .from, .after, .max, .wait]
         )
         .parameter(.wait, .streamDuration)
         .parameter(.after, .streamPosition)
-        .errors(.tooManyWatchers),
+        .errors(.compacted, .tooManyWatchers),
         route(.gossip, .get, "/gossip", .read(.cluster)),
         route(.detector, .get, "/detector", .read(.cluster)),
         route(.clock, .get, "/clock", .read(.cluster)),

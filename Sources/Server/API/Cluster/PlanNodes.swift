@@ -16,7 +16,7 @@ extension HTTPAPI {
         if try request.parameters.flag(.watch), node ?? settings.nodeName == settings.nodeName {
             return try planTransitions(request)
         }
-        try request.parameters.require(.watch, for: .after, .max, .wait)
+        try request.parameters.require(.watch, for: .from, .after, .max, .wait)
         return .local(try planLocal(.state, request))
     }
 

@@ -27,6 +27,8 @@ public struct TransitionQuery: Sendable, Equatable {
     public var subject: String?
     /// Selects transitions after this ID; nil selects all retained transitions.
     public var after: TransitionID?
+    /// The position from which a stream resumes. It overrides ``after``.
+    public var position: StreamPosition?
 
     /// Creates a query.
     public init(algorithms: Set<String> = [], subject: String? = nil, after: TransitionID? = nil) {
@@ -137,8 +139,10 @@ extension HTTPAPI {
         }
         query.subject = try parameters.text(.subject)
         query.after = try transitionID(parameters.text(.after), "after")
-        let last = request.http.fieldText("last-event-id")
-        if query.after == nil { query.after = try transitionID(last, "Last-Event-ID") }
+        query.position = try position(request)
+        if query.position == nil, let last = request.http.fieldText("last-event-id") {
+            query.after = try transitionID(last, "Last-Event-ID")
+        }
         let end = try streamEnd(parameters)
         return .transitions(
             TransitionPlan(
@@ -171,7 +175,7 @@ extension HTTPAPI {
 
     /// Renders a transition as a stream item.
     public func line(of record: TransitionRecord, _ format: WatchFormat) -> [UInt8] {
-        let line = watchLine("transition", format) { json in
+        watchLine("transition", format) { json in
             json.field("id", record.id.description)
             json.field("node", settings.nodeName)
             json.field("algorithm", record.algorithm)
@@ -184,7 +188,6 @@ extension HTTPAPI {
             json.field("time", record.time.rfc3339)
             json.field("hlc", record.hybrid.text)
         }
-        return format == .events ? Array("id: \(record.id)\n".utf8) + line : line
     }
 
     // MARK: Specifications

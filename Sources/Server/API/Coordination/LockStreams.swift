@@ -32,6 +32,8 @@ public struct LockWatch: Sendable {
     public let maxItems: Int?
     /// The time after which the stream ends; nil for no limit.
     public let wait: Instant.TimeAmount?
+    /// The position from which the client resumes. Only its history matters.
+    var position: StreamPosition?
 
     /// Creates a watch.
     public init(_ view: LockView, maxItems: Int? = nil, wait: Instant.TimeAmount? = nil) {
@@ -52,15 +54,20 @@ extension HTTPAPI {
             try lockID(kind, request), limit: Int(limit),
             format: prefersEventStream(request.http) ? .events : .lines)
         let end = try streamEnd(parameters)
+        var watch: LockWatch = LockWatch(view, maxItems: end.most, wait: end.wait)
+        watch.position = try position(request)
         return .read(
             ReadPlan(
-                target: .lockWatch(LockWatch(view, maxItems: end.most, wait: end.wait)),
+                target: .lockWatch(watch),
                 freshness: try freshness(parameters), wait: nil, traits: request.traits))
     }
 
     func render(
         _ watch: LockWatch, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> ReadResult {
+        if let result = rejection(of: watch.position, in: keyspace, traits: traits, context: context) {
+            return result
+        }
         let head = streamHead(
             watch.view.format, revision: keyspace.revision, traits: traits, context: context)
         return traits.flags.contains(.isHead) ? .response(head) : .lockWatch(head, watch)

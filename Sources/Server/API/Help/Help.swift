@@ -125,10 +125,8 @@ enum Help {
             max=1&wait=30s   end after that many revisions, or that much time
             bookmarks=10s    {"bookmark":99} means that everything up to revision 99 has been sent
 
-            To resume on any node, set from= to the revision after the last line or bookmark, or send Last-Event-ID.
-            "more":true means that the revision continues in the next line, so resume only from a line without it.
-            If the history was compacted, the response is 410 compacted or the last line is an error. Its
-            first_revision is the oldest available; or start over with snapshot. A slow client delays no others.
+            A line with "position" completes a snapshot or a revision; earlier ones have "more":true.
+            To resume on any node, add from=POSITION. After 410, as status or last line, start without it.
 
             """
         ),
@@ -187,8 +185,8 @@ enum Help {
 
             ttl is from 1s to 24h. The leader tracks it. A lease expires shortly after its TTL and never before; a
             leader restart may extend it. The keys of leases that expire together are deleted in one revision; with
-            on_expire=release they are detached from the lease instead. A write detaches a key from its lease unless
-            it sets keep_lease, lease or ttl.
+            on_expire=release they are detached from the lease instead. A put detaches a key from its lease unless
+            it sets keep_lease, lease or ttl; incr keeps the lease.
 
             curl -sN -X POST "$P/leases?ttl=10s&hold&id=web2"     keep it alive while curl runs; a line per renewal
             curl -sN "$P/leases/web1/hold"                        the same for an existing lease
@@ -225,8 +223,8 @@ enum Help {
             curl -X POST $P/barriers/start/reset ; curl $P/barriers/start          reset; list the arrivals
 
             200 released: all parties have arrived; index is your position in arrival order. 202: the wait timed out,
-            but the arrival is kept; retry as the same member. 409 barrier_broken: a member's lease= ended, or the
-            barrier was reset or deleted. A client that disconnects while waiting withdraws its arrival.
+            and the arrival is withdrawn, as it is when its client is gone. Without wait, it counts for 10 s, or as long
+            as its lease=. 409 barrier_broken: a member's lease= ended, or the barrier was reset or deleted.
 
             """
         ),
@@ -295,17 +293,18 @@ enum Help {
             curl -N -X POST "$P/groups/g/join?worker=$HOSTNAME&hold"              one line per new assignment
             curl -N -X POST "$P/groups/g/join?worker=$HOSTNAME&hold&lease=l-9"    reconnect, with the first line's lease
             curl -X POST "$P/groups/g/join?worker=w1&ttl=30s"                     without hold: the current assignment
+            curl -X POST "$P/groups/g/join?worker=w1&ttl=30s&lease=l-9"           renew, with the first response's lease
             curl "$P/groups/g/assignment?worker=w1&after=812&wait=10s"            the next one, after generation 812
-            curl -X POST "$P/groups/g/sync?worker=w1&generation=817"              confirm that revoked work has stopped
+            curl -X POST "$P/groups/g/sync?worker=w1&generation=817&lease=l-9"    confirm that revoked work has stopped
             curl $P/groups/g ; curl "$P/groups/g?wait=10s"                        owners; wait until rebalancing ends
-            curl -X POST "$P/groups/g/leave?worker=w1"                            after all work has stopped
+            curl -X POST "$P/groups/g/leave?worker=w1&lease=l-9"                  after all work has stopped
 
             Each partition has one owner at a time. To move, it is first removed from its owner's assignment. The next
             member gets it once the owner has called sync, has left, or is evicted: for being silent for its ttl, or for
             not calling sync within revocation= (30s). join and sync restart the ttl. On 404 not_a_member, stop all work.
             tokens has a fencing token per partition: the generation in which its ownership began. Pass it to the systems
             that the work changes, or check it: curl "$P/groups/g/check?partition=3&token=817"     412 fence_stale
-            A join with hold and no lease replaces a member of that name, which gets member_fenced and must stop.
+            A join without lease replaces a member of that name, which gets member_fenced and has its ttl to stop.
 
             """
         ),
@@ -322,6 +321,7 @@ enum Help {
             default, a busy lock returns 409 at once. A lock is held under its own lease, or under a shared one with
             lease=ID. The fencing token increases with each grant: pass it to the protected resource, which must reject
             older tokens. A lock alone cannot stop a holder that was paused past the end of its lease.
+            Rely on a grant for valid_ms from when you sent the request. A retry of an ended one gets 409 grant_ended.
             Keys and queues can check fencing tokens themselves:
             curl -X PUT "$P/kv/report?fence=deploy:51" -d done                 or the header Parley-Fence: deploy=51
 

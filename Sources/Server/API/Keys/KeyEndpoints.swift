@@ -66,11 +66,9 @@ extension RouteEntry {
             [.key] + Parameter.range + Parameter.watching + Parameter.freshness
         )
         .parameter(.wait, .streamDuration)
-        .parameter(.from, .startPosition)
         .errors(.badKey, .compacted, .tooManyWatchers),
         route(.watchMany, .post, "/watch", .watch(.kv, .some), Parameter.watching + Parameter.freshness)
             .parameter(.wait, .streamDuration)
-            .parameter(.from, .startPosition)
             .errors(.badJSON, .invalid, .badKey, .compacted, .tooManyWatchers),
     ]
 }

@@ -12,6 +12,8 @@ public struct WatchQuery: Sendable {
     public let request: WatchRequest
     /// The last revision that the client received, if the client is resuming a stream.
     var lastSeenRevision: Revision?
+    /// The position from which the client resumes, which may be that of several shards.
+    var position: StreamPosition?
 }
 
 extension HTTPAPI {
@@ -46,10 +48,10 @@ extension HTTPAPI {
     private func planWatch(_ parts: [WatchRange], _ requestContext: RequestContext) throws(Problem) -> Plan {
         let parameters = requestContext.parameters
         let format: WatchFormat = prefersEventStream(requestContext.http) ? .events : .lines
-        let (start, lastSeenRevision) = (try start(parameters), try lastSeen(requestContext))
+        let (start, resumed) = (try start(parameters), try resumption(requestContext))
         var request = WatchRequest(
             filter: WatchFilter(parts: parts, format: format),
-            start: lastSeenRevision.map { .from($0.next) } ?? start)
+            start: resumed.map { .from($0.last.next) } ?? start)
         (request.maxRevisions, request.wait) = try streamEnd(parameters)
         if let interval = try parameters.duration(.bookmarks, maximum: .seconds(3600)) {
             guard interval >= .milliseconds(100) else {
@@ -60,18 +62,41 @@ extension HTTPAPI {
         }
         return .read(
             ReadPlan(
-                target: .watch(WatchQuery(request: request, lastSeenRevision: lastSeenRevision)),
+                target: .watch(
+                    WatchQuery(request: request, lastSeenRevision: resumed?.last, position: resumed?.position)
+                ),
                 freshness: try freshness(parameters), wait: nil, traits: requestContext.traits))
     }
 
+    private func hasPosition(_ parameters: Parameters) throws(Problem) -> Bool {
+        try parameters.text(.from).flatMap { StreamPosition($0) } != nil
+    }
+
+    /// Parses the start of a stream that does not resume.
     private func start(_ parameters: Parameters) throws(Problem) -> WatchRequest.Start {
+        if try hasPosition(parameters) { return .now }
+        if let text = parameters[.from], decimal(text) ?? 0 == 0 {
+            throw parameters.invalid(
+                .from, text, "must be a 'position' from a watch, or a revision of 1 or more")
+        }
         try parameters.reject(.from, with: .snapshot)
         if try parameters.flag(.snapshot) { return .snapshot }
         return try parameters.revision(.from).map { .from($0) } ?? .now
     }
 
-    /// Parses `Last-Event-ID`. This header overrides the start revision in the URL, because a reconnecting
-    /// browser repeats the original URL.
+    /// Returns the last revision that a resuming client has received, and its position if it has sent one.
+    private func resumption(_ request: RequestContext) throws(Problem) -> (
+        last: Revision, position: StreamPosition?
+    )? {
+        let hasID: Bool = request.http.field("last-event-id") != nil
+        guard try hasPosition(request.parameters) || hasID else { return nil }
+        if let position = try position(request) {
+            return (Revision(max(1, position.numbers[0]) - 1), position)
+        }
+        return try lastSeen(request).map { ($0, nil) }
+    }
+
+    /// Parses a revision in `Last-Event-ID`.
     private func lastSeen(_ request: RequestContext) throws(Problem) -> Revision? {
         guard let last = request.http.field("last-event-id") else { return nil }
         guard let revision = decimal(Array(last)), revision < .max else {
@@ -104,13 +129,13 @@ private struct WatchReader {
             let parts = try reader.watches()
             try reader.reader.finish()
             return parts
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: json) }
     }
 
     private mutating func watches() throws -> [WatchRange] {
         var parts: [WatchRange]?
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             guard name == "watches" else { throw Problem.unknownMember(name, among: ["watches"]) }
             var list: [WatchRange] = []
             try reader.beginArray()
@@ -137,7 +162,7 @@ private struct WatchReader {
         part.id = "\(index)"
         var (key, prefix, start, end): ([UInt8]?, [UInt8]?, [UInt8]?, [UInt8]?)
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "id":
                 let id = try reader.string()

@@ -10,18 +10,13 @@ extension HTTPAPI {
     func render(
         _ query: WatchQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> ReadResult {
-        var request = query.request
+        let request = query.request
         var head = streamHead(
             request.filter.format, revision: keyspace.revision, traits: traits, context: context)
         if let history = keyspace.historyID { head.addField("Parley-History", history.description) }
-        if let problem = startProblem(in: query, keyspace, context) {
-            guard traits.flags.contains(.events) else {
-                return .response(self.problem(problem, traits: traits, context: context))
-            }
-            // A browser's `EventSource` would retry the failed request forever. Instead, send the error as an
-            // event and continue from the current revision.
-            head.body += Array("id: \(keyspace.revision)\n".utf8) + line(problem, .events, context: context)
-            request.start = .from(keyspace.revision.next)
+        if case .from(let revision) = request.start, revision <= keyspace.compactRevision {
+            let problem: Problem = Self.compactedWatch(keyspace.compactRevision, keyspace.revision)
+            return .response(self.problem(problem, traits: traits, context: context))
         }
         // If the start revision is in the future, tell the client immediately, so that it can notice that the
         // cluster was restored or recreated.
@@ -34,17 +29,6 @@ extension HTTPAPI {
             }
         }
         return traits.flags.contains(.isHead) ? .response(head) : .watch(head, request)
-    }
-
-    /// Returns the error for a start revision that was compacted, or that dates from before the cluster was
-    /// restored or recreated.
-    private func startProblem(
-        in query: WatchQuery, _ keyspace: Keyspace, _ context: ResponseContext
-    ) -> Problem? {
-        if case .from(let revision) = query.request.start, revision <= keyspace.compactRevision {
-            return Self.compactedWatch(keyspace.compactRevision, keyspace.revision)
-        }
-        return query.lastSeenRevision.flatMap { Self.otherHistory(than: $0, keyspace.revision, context) }
     }
 
     /// Renders the error that ends a watch stream because the changes that it needs next were compacted.

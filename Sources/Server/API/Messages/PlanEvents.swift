@@ -33,6 +33,8 @@ public struct EventQuery: Sendable, Equatable {
     public var topic: String?
     /// Selects events that reached this node after the event with this ID; nil selects all retained events.
     public var after: EventID?
+    /// The position from which a stream resumes. It overrides ``after``.
+    public var position: StreamPosition?
 
     /// Creates a query.
     public init(topic: String?, after: EventID?) {
@@ -99,12 +101,14 @@ extension HTTPAPI {
         case .listEvents:
             var query = EventQuery(topic: try parameters.text(.topic), after: nil)
             query.after = try eventID(parameters.text(.after), "after")
-            let last = request.http.fieldText("last-event-id")
-            if query.after == nil { query.after = try eventID(last, "Last-Event-ID") }
+            query.position = try position(request)
+            if query.position == nil, let last = request.http.fieldText("last-event-id") {
+                query.after = try eventID(last, "Last-Event-ID")
+            }
             let end = try streamEnd(parameters)
             if prefersEventStream(request.http) {
                 action = .follow(query, .events, maximum: end.most, wait: end.wait)
-            } else if end.wait != nil || request.traits.flags.contains(.lines) {
+            } else if end.wait != nil || query.position != nil || request.traits.flags.contains(.lines) {
                 action = .follow(query, .lines, maximum: end.most, wait: end.wait)
             } else {
                 action = .list(query, limit: min(end.most ?? 1_000, 1_000))
@@ -240,15 +244,13 @@ extension HTTPAPI {
 
     /// Renders an event as a stream item.
     public func line(of view: EventView, _ format: WatchFormat) -> [UInt8] {
-        let line = watchLine("event", format) { json in
+        watchLine("event", format) { json in
             write(view, to: &json)
             json.field("hops", view.event.hops)
         }
-        return format == .events ? Array("id: \(view.event.id)\n".utf8) + line : line
     }
 
-    /// Renders the stream item that warns the client that it missed items. Either items were dropped before
-    /// they were sent, or this node does not know the client's resume position.
+    /// Renders the stream item that warns the client that this node does not know the ID in `after`.
     public func missedLine(_ format: WatchFormat) -> [UInt8] {
         watchLine("missed", format) { $0.field("missed", true) }
     }

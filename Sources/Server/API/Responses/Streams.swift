@@ -3,6 +3,7 @@
 package import HTTP
 import JSON
 import Primitives
+import Store
 package import WatchProtocol
 
 extension HTTPAPI {
@@ -15,6 +16,38 @@ extension HTTPAPI {
             try parameters.duration(.wait, maximum: maximum)
                 ?? parameters.preferredWait.map { min($0, maximum) }
         )
+    }
+
+    /// Parses the position from which a stream resumes. `Last-Event-ID` overrides `from`, because a
+    /// reconnecting browser repeats the original URL. Returns nil if that header holds another kind of ID.
+    func position(_ request: RequestContext) throws(Problem) -> StreamPosition? {
+        if let id = request.http.fieldText("last-event-id") { return StreamPosition(id) }
+        guard let text = try request.parameters.text(.from) else { return nil }
+        guard let position = StreamPosition(text) else {
+            throw request.parameters.invalid(.from, Array(text.utf8), "must be a 'position' from this stream")
+        }
+        return position
+    }
+
+    /// The error for a position that another store or log has issued. Its remedy is that of a compaction.
+    package static var foreignPosition: Problem {
+        Problem(
+            .compacted,
+            """
+            the position is from another history: the cluster or namespace was recreated or restored, or \
+            the stream is that of another node or process; start again without from
+            """)
+    }
+
+    /// Returns the response to a position that this store has not issued; nil for any other.
+    func rejection(
+        of position: StreamPosition?, in keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
+    ) -> ReadResult? {
+        guard let position else { return nil }
+        let isAhead: Bool =
+            position.numbers[0] > keyspace.revision.next.rawValue && context.consistency == .linearizable
+        guard isAhead || !position.belongs(to: keyspace.positionHistory) else { return nil }
+        return .response(problem(Self.foreignPosition, traits: traits, context: context))
     }
 
     /// Whether the client prefers server-sent events.
@@ -56,8 +89,13 @@ extension HTTPAPI {
     }
 
     /// Renders the error item that ends a stream.
-    package func lastLine(_ problem: Problem, _ format: WatchFormat, context: ResponseContext) -> [UInt8] {
+    package func lastLine(_ problem: Problem, _ format: WatchFormat, context: ResponseContext?) -> [UInt8] {
         line(problem, format, context: context)
+    }
+
+    /// Renders the last item of a stream of records whose node shuts down.
+    package func byeLine(_ format: WatchFormat) -> [UInt8] {
+        watchLine("bye", format) { $0.field("bye", "shutting_down") }
     }
 
     func line(_ problem: Problem, _ format: WatchFormat, context: ResponseContext?) -> [UInt8] {

@@ -59,7 +59,7 @@ extension Parameter {
         case .tag, .check, .note, .reason: .init(.anyText)
         case .service: .init(.text(bytes: 1...63))
         case .status: .init(.pattern("^(passing|warning|critical)(,(passing|warning|critical))*$"))
-        case .move, .final, .passive: .init(.boolean)
+        case .move, .final, .passive, .force: .init(.boolean)
         case .enabled: .init(.boolean, .required)
         case .prefix, .start, .end, .cursor, .fence, .lease, .from, .to, .id, .upto, .topic, .algorithm,
             .subject, .exclude, .node, .kind, .kinds, .labels, .user, .ns:
@@ -90,7 +90,7 @@ extension Parameter {
         case .only: .init(.choice(["put", "delete"]))
         case .bookmarks: .init(.cappedDuration(100...3_600_000))
         case .ttl: .init(.leaseTTL, default: "30s")
-        case .name, .owner: .init(.text(bytes: 0...Store.Limits.nameBytes))
+        case .name, .owner: .init(.name)
         case .onExpire: .init(.choice(["delete", "release"]), default: "delete")
         case .onDisconnect: .init(.choice(["expire", "revoke"]), default: "expire")
         case .lockDelay: .init(.duration(0...Int64(limits.maximumLockDelay.milliseconds)), default: "0s")

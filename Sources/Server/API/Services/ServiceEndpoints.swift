@@ -37,9 +37,9 @@ extension RouteEntry {
         .errors(.instanceNotFound),
         RouteEntry(
             "watchService", .get, "/watch/services/{service}", .watch(.services),
-            Parameter.freshness + InstanceFilter.parameters + [.max, .wait]
+            Parameter.freshness + InstanceFilter.parameters + [.from, .max, .wait]
         ) { api, request throws(Problem) in try api.planServiceWatch(request) }
-        .parameter(.wait, .streamDuration).errors(.tooManyWatchers),
+        .parameter(.wait, .streamDuration).errors(.compacted, .tooManyWatchers),
         read(
             "discoverTargets", "/discovery/prometheus", .read(.services, .some),
             [.service] + InstanceFilter.parameters

@@ -101,9 +101,12 @@ extension HTTPAPI {
         let end = try streamEnd(request.parameters)
         let read = ServiceRead(
             view: try ServiceView(request, format: format), maxItems: end.most, wait: end.wait)
+        let position: StreamPosition? = try position(request)
         let query = ReadQuery { api, keyspace, traits, context, _ in
-            .service(
-                api.streamHead(format, revision: keyspace.revision, traits: traits, context: context), read)
+            api.rejection(of: position, in: keyspace, traits: traits, context: context)
+                ?? .service(
+                    api.streamHead(format, revision: keyspace.revision, traits: traits, context: context),
+                    read)
         }
         return .read(
             ReadPlan(

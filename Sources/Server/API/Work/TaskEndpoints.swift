@@ -11,10 +11,10 @@ extension RouteEntry {
         route(.addTask, .post, "/tasks", .of(AddTask.self, .some), Parameter.fenced)
             .errors(.badJSON, .invalid, .taskNotFound, .circularDependency),
         // These routes must precede `/tasks/{task}`, which would also match them.
-        route(.watchTasks, .get, "/tasks/watch", .watch(.tasks), [.subject, .after, .max, .wait])
+        route(.watchTasks, .get, "/tasks/watch", .watch(.tasks), [.subject, .from, .after, .max, .wait])
             .parameter(.wait, .streamDuration)
             .parameter(.after, .streamPosition)
-            .errors(.tooManyWatchers),
+            .errors(.compacted, .tooManyWatchers),
         route(
             .countTasks, .get, "/tasks/counts", .read(.tasks, .some),
             Parameter.freshness + [.limit, .cursor]),
@@ -75,8 +75,10 @@ extension RouteEntry {
                 + Parameter.fenced
         )
         .parameter(.ttl, .init(.duration(1...Store.Limits.queueMilliseconds), default: "30s")),
-        route(.removeWorker, .delete, "/workers/{worker}", .of(RemoveWorker.self), Parameter.fenced)
-            .errors(.workerNotFound),
+        route(
+            .removeWorker, .delete, "/workers/{worker}", .of(RemoveWorker.self), [.force] + Parameter.fenced
+        )
+        .errors(.workerNotFound),
         route(
             .listSchedules, .get, "/schedules", .read(.schedules), Parameter.freshness + [.limit, .cursor]),
         route(.putSchedule, .put, "/schedules/{schedule}", .of(PutSchedule.self), Parameter.fenced)

@@ -25,7 +25,7 @@ export const live = {
 
 const known = new Set();
 let followed = ownAlgorithms;
-/// The last step of these algorithms that was told.
+/// The position from which the stream of these algorithms resumes.
 let last;
 let stream = null;
 let beating = null;
@@ -97,18 +97,18 @@ async function follow() {
     while (!mine.signal.aborted && live.isAnswered) {
         try {
             if (session.sees("cluster")) {
-                const target = path("/transitions", { algorithm: followed.join(), after: last });
+                const target = path("/transitions", { algorithm: followed.join(), from: last });
                 const headers = { Accept: "application/x-ndjson" };
                 const response = await send(target, { headers, signal: mine.signal });
                 await readLines(response.body, (lines) => {
-                    const steps = lines.filter((line) => line.id);
-                    if (steps.length === 0) return;
-                    last = steps.at(-1).id;
-                    keep(steps);
+                    last = lines.findLast((line) => line.position)?.position ?? last;
+                    keep(lines.filter((line) => line.id));
                 });
             }
-        } catch {
+        } catch (refusal) {
             // It ended, or could not begin: the next question tells whether the node is there.
+            // Behind a load balancer, a node of release 0.5.0 rejects a position with 400.
+            if (refusal.status === 410 || refusal.status === 400) last = undefined;
         }
         await pause(1000);
     }

@@ -48,7 +48,7 @@ def interrupted_revision_is_delivered_once(test: Context) -> None:
     test.cluster.fill(keys)
     start = test.cluster.call("DELETE", "/kv?prefix=big/")["revision"]
     test.cluster.call("PUT", "/kv/big/end", 1)
-    with Proxy(["cut"]) as proxy:
+    with Proxy(test.cluster, ["cut"]) as proxy:
         watch = test.driver(endpoints=proxy.url).start("watch", prefix="big/", **{"from": start})
         same([event["key"] for event in watch.first(5001)], [*keys, "big/end"])
         same(proxy.cuts, 1)
@@ -116,7 +116,7 @@ def rebuilt_cluster_ends_a_watch_but_not_a_mirror(test: Context) -> None:
     with plain.paused(), sharded.paused():
         test.cluster.replace(None)
         fill("new", 5)
-    watch.fails("future_revision")
+    watch.fails("compacted")
     for mirror in mirrors:
         mirror.shows({"new": b"1"})
 
@@ -127,7 +127,8 @@ def mirror_spans_shards(test: Context) -> None:
     client, keys = test.driver(ns="carts", endpoints=test.cluster.endpoints(0)), list("abcdefgh")
     for key in keys:
         client.call("put", key=key, value=b"1")
-    same(client.call("list", prefix="")["keys"], keys)
+    if "list" not in test.without:
+        same(client.call("list", prefix="")["keys"], keys)
     mirror = client.start("mirror", prefix="")
     mirror.shows(dict.fromkeys(keys, b"1"))
     test.cluster.kill(0)

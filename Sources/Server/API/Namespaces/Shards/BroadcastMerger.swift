@@ -1,6 +1,7 @@
 import HTTP
 import JSON
 import Primitives
+import WatchProtocol
 
 /// Sends the same request to all shards, and combines their small responses.
 final class BroadcastMerger: ShardMerger {
@@ -11,7 +12,7 @@ final class BroadcastMerger: ShardMerger {
         case delete
         /// A setting that every shard stores. The response is that of the first shard.
         case setting
-        /// The first shard's quota, with the usage of the fullest shard.
+        /// The first shard's quota, with the usage of all shards.
         case quota
         /// The outcome of a request, whose ID does not tell which shard it concerned.
         case request
@@ -59,13 +60,13 @@ final class BroadcastMerger: ShardMerger {
         if let problem { return context.respond(problem) }
         let results = responses.map { $0.json ?? .null }
         func sum(_ name: String) -> UInt64 { results.reduce(0) { $0 + ($1[name]?.unsigned ?? 0) } }
-        let position = ShardPosition(next: results.map { ($0["revision"]?.unsigned ?? 0) + 1 })
+        let position = context.position(after: results.map { $0["revision"]?.unsigned ?? 0 })
         var response = context.json { json in
             guard kind == .count || kind == .delete else {
                 for member in results[0].members ?? [] where member.name != "revision" {
                     json.name(member.name)
                     if kind == .quota, member.name == "bytes" {
-                        json.number(results.compactMap { $0["bytes"]?.unsigned }.max() ?? 0)
+                        json.number(sum("bytes"))
                     } else {
                         json.value(member.value)
                     }

@@ -121,7 +121,8 @@ final class ListMerger: ShardMerger {
 
     func next() -> MergeStep? {
         if let problem {
-            return hasBegun ? .end(context.api.line(problem, .lines, context: nil)) : context.respond(problem)
+            return hasBegun
+                ? .abort(context.api.line(problem, .lines, context: nil)) : context.respond(problem)
         }
         for _ in 0..<Self.entriesPerStep {
             let isFull = items.count + prefixes.count == query.limit || byteCount >= maxBytes
@@ -235,7 +236,7 @@ final class ListMerger: ShardMerger {
 
     private func writePage(next: String?, to json: inout JSONWriter) {
         if query.listsKeys {
-            json.field("position", ShardPosition(next: shards.map { $0.revision.rawValue + 1 }).description)
+            json.field("position", context.position(after: shards.map(\.revision.rawValue)).description)
             json.field("count", items.count + prefixes.count)
         }
         json.name("items")

@@ -14,6 +14,8 @@ package enum MergeStep {
     case begin(HTTP.Response)
     case write([UInt8])
     case end([UInt8])
+    /// Write an error line and break the response off, so that an HTTP client also reports a failure.
+    case abort([UInt8])
     /// Serve other requests, then ask for the next step.
     case pause
 }
@@ -61,6 +63,8 @@ struct MergeContext {
     let traits: RequestTraits
     /// The client's request as the shards get it: it asks for compact JSON.
     let request: HTTP.Request
+    /// The history that positions name.
+    var history: UInt32?
 
     init(_ request: HTTP.Request, namespace: String, sharding: Sharding, traits: RequestTraits, api: HTTPAPI)
     {
@@ -77,6 +81,11 @@ struct MergeContext {
     }
 
     var shards: Range<Int> { 0..<sharding.count }
+
+    /// Returns the position after these revisions of the shards.
+    func position(after revisions: [UInt64]) -> StreamPosition {
+        StreamPosition(revisions.map { $0 + 1 }, history: history)
+    }
 
     /// Adds the shard's name to an error that is not the client's fault.
     func attribute(_ problem: Problem, to shard: Int) -> Problem {
@@ -134,22 +143,6 @@ struct ShardResponse {
     mutating func fail(_ problem: Problem) { (self.problem, isComplete) = (problem, true) }
 
     var json: JSONValue? { try? JSONValue(parsing: body) }
-}
-
-/// The next revision of each shard. It takes the place of a revision in merged lists and watches.
-struct ShardPosition: CustomStringConvertible {
-    var next: [UInt64]
-
-    init(next: [UInt64]) { self.next = next }
-
-    /// Returns nil unless the text is a position with `count` shards.
-    init?(_ text: some Collection<UInt8>, count: Int) {
-        let parts = text.dropFirst().split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-        next = parts.compactMap { decimal(Array($0)) }.filter { $0 > 0 }
-        guard text.first == UInt8(ascii: "p"), parts.count == count, next.count == count else { return nil }
-    }
-
-    var description: String { "p" + next.map { String($0) }.joined(separator: ".") }
 }
 
 extension Problem {

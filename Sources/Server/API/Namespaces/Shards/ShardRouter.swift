@@ -26,11 +26,23 @@ package struct ShardRouter {
     private let sharding: Sharding
     /// The shard that the client has addressed, as in `/ns/orders.3`.
     private let addressed: Int?
+    /// The history that the positions of merged responses name.
+    private var history: UInt32?
 
     /// `name` is that of the namespace, or of one of its shards.
     package init(_ name: String, _ sharding: Sharding, api: HTTPAPI) {
         (namespace, addressed) = Namespace.split(name)
         (self.sharding, self.api) = (sharding, api)
+    }
+
+    /// Returns a router whose positions name these shards. A shard that is restored or created again is
+    /// another group, and a rebuilt cluster has another root history.
+    package func naming(_ shards: [Namespace], in root: Keyspace) -> ShardRouter {
+        var router: ShardRouter = self
+        router.history = root.positionHistory.map { history in
+            UInt32(truncatingIfNeeded: fnv1a("\(history) \(shards.map(\.group.rawValue))".utf8))
+        }
+        return router
     }
 
     /// Routes a request that needs no parsing; nil for all others.
@@ -44,21 +56,16 @@ package struct ShardRouter {
     }
 
     package func route(_ request: HTTP.Request) -> ShardRoute {
-        // A position or a page token of a merged response is not valid for a shard, so it is parsed apart.
+        // A page token of a merged response is not valid for a shard, so it is parsed apart.
         let query = (try? Query(parsing: request.query)) ?? Query()
-        let start = request.field("last-event-id").map { Array($0) } ?? query["from"]?.value
-        let hasPosition = start?.first == UInt8(ascii: "p")
-        // An EventSource reconnects to its original URL, with a `Last-Event-ID` that supersedes `from`.
-        let isSuperseded = !hasPosition && query["from"]?.value.first == UInt8(ascii: "p")
-        let request = isSuperseded ? request.replacingParameters([("from", nil)]) : request
         // A diff is never merged, and its token replaces the required `from`.
         let isDiff: Bool = request.path.elementsEqual("/diff".utf8)
-        var plain = isDiff ? request : request.replacingParameters([("cursor", nil)])
-        if hasPosition {
-            plain = plain.replacingParameters([("from", nil)]).replacingFields([("last-event-id", nil)])
-        }
+        let plain = isDiff ? request : request.replacingParameters([("cursor", nil)])
         let (plan, index) = api.planAndRoute(for: plain)
-        if case .response(let response) = plan { return .response(response) }
+        // Only an error needs the namespace's own API, for the call that it suggests.
+        if case .response = plan, case .response(let response) = api.inNamespace(namespace).plan(for: plain) {
+            return .response(response)
+        }
         guard let entry = index?.entry, let resource = entry.pattern.split(separator: "/").first else {
             return needsShard(request, "this request")
         }
@@ -81,8 +88,7 @@ package struct ShardRouter {
                 return .merged(BroadcastMerger(.request, context(request, read.traits)))
             }
             if case .watch(let watch) = read.target {
-                return routeWatch(
-                    hasPosition ? plain : request, watch, position: hasPosition ? start : nil, read)
+                return routeWatch(request, watch, read)
             }
             if Self.namedResources.contains(resource), let name = api.capture(of: request, on: entry) {
                 return route(request, to: [sharding.shard(of: name)])
@@ -221,31 +227,28 @@ package struct ShardRouter {
         return .merged(ListMerger(query, after: position, context))
     }
 
-    private func routeWatch(
-        _ request: HTTP.Request, _ watch: WatchQuery, position text: [UInt8]?, _ read: ReadPlan
-    )
-        -> ShardRoute
-    {
-        let position = text.flatMap { ShardPosition($0, count: sharding.count) }
-        if let text, position == nil {
-            return .rejected(Parameters().invalid(.from, text, "must be a position of this namespace"))
-        }
+    private func routeWatch(_ request: HTTP.Request, _ watch: WatchQuery, _ read: ReadPlan) -> ShardRoute {
         let shards = Set(watch.request.filter.parts.map { sharding.shard(of: $0.range) })
-        if let shard = (shards.count == 1 ? shards.first ?? nil : nil) ?? addressed {
-            let resumed = position.map {
-                request.replacingParameters([("from", "\($0.next[shard])"), ("snapshot", nil)])
-            }
-            return route(resumed ?? request, to: [shard])
+        let single: Int? = (shards.count == 1 ? shards.first ?? nil : nil) ?? addressed
+        // A shard checks its own positions.
+        if let single, watch.position?.numbers.count ?? 1 == 1 { return route(request, to: [single]) }
+        if watch.position?.belongs(to: history, shards: sharding.count) == false {
+            return .rejected(HTTPAPI.foreignPosition)
+        }
+        if let single, let position = watch.position {
+            let resumed: HTTP.Request = request.replacingFields([("last-event-id", nil)])
+                .replacingParameters([("from", "\(position.numbers[single])"), ("snapshot", nil)])
+            return route(resumed, to: [single])
         }
         // Revision 1 is the beginning of every shard.
-        var start = position
-        if case .from(let revision) = watch.request.start {
+        var start: StreamPosition? = watch.position
+        if start == nil, case .from(let revision) = watch.request.start {
             guard revision.rawValue == 1 else {
                 return .rejected(
                     Problem(
                         .crossShard, "this watch spans shards, so from must be a position, not a revision"))
             }
-            start = ShardPosition(next: Array(repeating: 1, count: sharding.count))
+            start = StreamPosition(Array(repeating: 1, count: sharding.count), history: history)
         }
         guard read.freshness.minRevision == nil else {
             return needsShard(request, "min_revision on this range")
@@ -288,6 +291,9 @@ package struct ShardRouter {
     }
 
     private func context(_ request: HTTP.Request, _ traits: RequestTraits) -> MergeContext {
-        MergeContext(request, namespace: namespace, sharding: sharding, traits: traits, api: api)
+        var context: MergeContext = MergeContext(
+            request, namespace: namespace, sharding: sharding, traits: traits, api: api)
+        context.history = history
+        return context
     }
 }

@@ -44,8 +44,8 @@ final class WatchMerger: ShardMerger {
     let isEndless = true
     private let context: MergeContext
     private let watch: WatchRequest
-    private let from: ShardPosition?
-    private var position: ShardPosition
+    private let from: StreamPosition?
+    private var position: StreamPosition
     private var shards: [Shard]
     private var sent = 0
     private var hasBegun = false
@@ -56,11 +56,11 @@ final class WatchMerger: ShardMerger {
     private var output: [UInt8] = []
     private var isHeartbeatDue: Bool = false
 
-    init(_ watch: WatchRequest, from: ShardPosition?, _ context: MergeContext) {
+    init(_ watch: WatchRequest, from: StreamPosition?, _ context: MergeContext) {
         (self.watch, self.from, self.context) = (watch, from, context)
         let isSnapshot = from == nil && watch.start == .snapshot
         shards = context.shards.map { _ in Shard(isInSnapshot: isSnapshot) }
-        position = from ?? ShardPosition(next: shards.map { _ in 0 })
+        position = StreamPosition(from?.numbers ?? shards.map { _ in 0 }, history: context.history)
         (snapshotsLeft, revisionsLeft) = (isSnapshot ? shards.count : 0, watch.maxRevisions ?? .max)
     }
 
@@ -71,7 +71,7 @@ final class WatchMerger: ShardMerger {
         shards[index].response.append(head: head, body: isStreaming ? [] : body, isLast: isLast)
         guard isStreaming else { return }
         if from == nil, let revision = head?.fieldText("Parley-Revision").flatMap({ UInt64($0) }) {
-            position.next[index] = revision + 1
+            position.numbers[index] = revision + 1
         }
         shards[index].input.removeFirst(shards[index].start)
         (shards[index].searched, shards[index].start) = (shards[index].searched - shards[index].start, 0)
@@ -84,7 +84,7 @@ final class WatchMerger: ShardMerger {
     func next() -> MergeStep? {
         if sent < shards.count {
             var changes: [(name: String, value: String?)] = [("max", nil)]
-            if let from { changes += [("from", "\(from.next[sent])"), ("snapshot", nil)] }
+            if let from { changes += [("from", "\(from.numbers[sent])"), ("snapshot", nil)] }
             sent += 1
             return .request(context.request.replacingParameters(changes), shard: sent - 1)
         }
@@ -129,16 +129,16 @@ final class WatchMerger: ShardMerger {
             return handle(shards[index].takeLine(endingAt: end), from: index) ? .read : .finished
         }
         guard shards[index].response.isComplete else { return .idle }
-        if shards[index].response.problem != nil || watch.wait == nil {
+        if shards[index].response.problem != nil || watch.wait == nil || shards[index].isInSnapshot
+            || isMidRevision
+        {
             let problem =
                 shards[index].response.problem ?? Problem(.namespaceUnavailable, "its stream has ended")
             end(with: problem, from: index)
             return .finished
         }
         shards[index].hasEnded = true
-        guard shards[index].isInSnapshot || isMidRevision || shards.allSatisfy(\.hasEnded) else {
-            return .read
-        }
+        guard shards.allSatisfy(\.hasEnded) else { return .read }
         bookmark()
         return .finished
     }
@@ -152,7 +152,7 @@ final class WatchMerger: ShardMerger {
         }
         shards[index].isSilent = false
         shards[index].waitingLine = nil
-        if let bookmark = json["bookmark"]?.unsigned { position.next[index] = bookmark + 1 }
+        if let bookmark = json["bookmark"]?.unsigned { position.numbers[index] = bookmark + 1 }
         if json["bye"] != nil {
             bookmark(event: "bye") { $0.field("bye", "shutting_down") }
             return false
@@ -167,8 +167,13 @@ final class WatchMerger: ShardMerger {
             isHeartbeatDue = true
         } else if json["events"] != nil, let revision = json["revision"]?.unsigned {
             isMidRevision = json["more"] != nil
-            if !isMidRevision { (position.next[index], revisionsLeft) = (revision + 1, revisionsLeft - 1) }
-            write(line, from: index, hasPosition: !isMidRevision)
+            if !isMidRevision { (position.numbers[index], revisionsLeft) = (revision + 1, revisionsLeft - 1) }
+            // The shard's own position is the line's last field.
+            let own: Int = json["position"]?.string.map { #","position":"""#.utf8.count + $0.utf8.count } ?? 0
+            write(line.dropLast(own), from: index, hasPosition: !isMidRevision)
+        } else if json["items"] != nil, json["more"] == nil {
+            // A shard of release 0.5.0 does not mark the lines of a snapshot.
+            write(line.dropLast() + #","more":true}"#.utf8, from: index, hasPosition: false)
         } else if json["items"] != nil || watch.filter.format == .lines {
             write(line, from: index, hasPosition: false)
         }
@@ -195,22 +200,23 @@ final class WatchMerger: ShardMerger {
         return output
     }
 
+    /// Passes a shard's line on. Its last byte is dropped.
     private func write(_ line: ArraySlice<UInt8>, from index: Int, hasPosition: Bool) {
-        let text = hasPosition ? position.description : nil
         let isEvents = watch.filter.format == .events
-        if isEvents { output += ((text.map { "id: \($0)\n" } ?? "") + "event: change\ndata: ").utf8 }
+        if isEvents { output += ((hasPosition ? "id: \(position)\n" : "") + "event: change\ndata: ").utf8 }
         output += line.dropLast()
-        output += (",\"shard\":\(index)" + (text.map { ",\"position\":\"\($0)\"" } ?? "")).utf8
-        output += (isEvents ? "}\n\n" : "}\n").utf8
+        output += (",\"shard\":\(index)" + (isEvents ? "}\n\n" : "}\n")).utf8
+        if hasPosition { position.add(toLastItemOf: &output, watch.filter.format) }
     }
 
-    /// Writes the position. There is none until the snapshot is complete.
+    /// Writes the position. There is none within a snapshot or a revision.
     private func bookmark(event: String = "bookmark", _ members: (inout JSONWriter) -> Void = { _ in }) {
-        guard snapshotsLeft == 0 || event == "bye" else { return }
-        if snapshotsLeft == 0, watch.filter.format == .events { output += "id: \(position)\n".utf8 }
+        let isComplete: Bool = snapshotsLeft == 0 && !isMidRevision
+        guard isComplete || event == "bye" else { return }
+        if isComplete, watch.filter.format == .events { output += "id: \(position)\n".utf8 }
         output += watchLine(event, watch.filter.format) { json in
             members(&json)
-            if snapshotsLeft == 0 { json.field("position", position.description) }
+            if isComplete { json.field("position", position.description) }
         }
     }
 

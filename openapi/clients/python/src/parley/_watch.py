@@ -38,10 +38,8 @@ class ChangeStream:
         self._transport = transport
         self._keys = keys
         self._snapshots = snapshots
-        self._start = start
-        # The first revision that was not delivered, or an opaque position in a namespace with shards.
+        # The last position, or the first revision that was not delivered.
         self._position: int | str | None = start
-        self._history: str | None = None
         self._incomplete: list[Change] = []
 
     async def batches(self, max_outage: float | None) -> AsyncGenerator[Batch, None]:
@@ -60,7 +58,7 @@ class ChangeStream:
                             yield batch
                 raise httpx.ReadError("the node ended the stream")
             except (APIError, httpx.RequestError) as failure:
-                has_gap = isinstance(failure, APIError) and failure.code in ("compacted", "future_revision")
+                has_gap = isinstance(failure, APIError) and failure.code == "compacted"
                 if has_gap and self._snapshots and self._position is not None:
                     self._position = None
                     continue
@@ -84,7 +82,6 @@ class ChangeStream:
         snapshot = self._snapshots and self._position is None
         query = {**self._keys, "from": self._position, "snapshot": snapshot, "bookmarks": _BOOKMARK_INTERVAL}
         async with self._transport.open(Request("GET", "/watch", query), endpoint, _MAX_SILENCE) as response:
-            self._check_history(response.headers.get("Parley-History"))
             if self._position is None and not snapshot and "Parley-Revision" in response.headers:
                 self._position = int(response.headers["Parley-Revision"]) + 1
             # httpx's own line iterator also splits at U+2028, which a value may contain.
@@ -98,26 +95,11 @@ class ChangeStream:
                 if len(buffer) > _MAX_LINE_BYTES:
                     raise httpx.DecodingError(f"a line is longer than {_MAX_LINE_BYTES} bytes")
 
-    def _check_history(self, history: str | None) -> None:
-        """A rebuilt cluster uses the same revisions again."""
-        if self._position is None or self._history is None:
-            self._history = history
-        elif history not in (None, self._history):
-            detail = "the cluster's data was replaced since this watch began; read it again"
-            raise APIError({"status": 400, "code": "future_revision", "detail": detail})
-
     def _handle(self, line: JSONObject) -> Batch | None:
         if "error" in line:
             raise APIError(line["error"])
         if "bye" in line:
             raise httpx.ReadError("the node is stopping")
-        if (
-            "waiting_for" in line
-            and self._position != self._start
-            and line["waiting_for"] > line["current_revision"] + 1
-        ):
-            detail = "the cluster is behind the changes that this watch has seen, so its data was replaced"
-            raise APIError({"status": 400, "code": "future_revision", "detail": detail})
         self._incomplete += (Change._parse(item, item["revision"]) for item in line.get("items", ()))
         self._incomplete += (Change._parse(event, line["revision"]) for event in line.get("events", ()))
         ends_revision = "events" in line and "more" not in line
@@ -127,8 +109,8 @@ class ChangeStream:
         if "position" in line:
             self._position = line["position"]
         elif ends_revision or "bookmark" in line:
-            known = self._position if isinstance(self._position, int) else 0
-            self._position = max(known, line["revision" if ends_revision else "bookmark"] + 1)
+            # A node of release 0.5.0 sends no positions.
+            self._position = line["revision" if ends_revision else "bookmark"] + 1
         if not ends_batch:
             return None
         changes, self._incomplete = self._incomplete, []
