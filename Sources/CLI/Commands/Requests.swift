@@ -11,12 +11,9 @@ import Text
 
 /// The pagination options of a list.
 struct PageOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The maximum number of items.", valueName: "number")) var limit: Int?
+    @Option(help: ArgumentHelp("The maximum number of items. (default: all)", valueName: "number")) var limit:
+        Int?
     @Option(help: ArgumentHelp("Continue a list from this cursor.", valueName: "cursor")) var cursor: String?
-
-    var query: [(name: String, value: String?)] {
-        queryItems(("limit", limit.map { "\($0)" }), ("cursor", cursor))
-    }
 }
 
 /// Returns the non-nil values as query parameters.

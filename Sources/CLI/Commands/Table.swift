@@ -1,4 +1,4 @@
-// Prints lists as tables on a terminal. With --json or without a terminal, the node's response is printed
+// Prints lists as tables on a terminal. With --json or without a terminal, they are printed as JSON
 // instead.
 
 import ArgumentParser
@@ -15,6 +15,8 @@ struct TableOptions: ParsableArguments {
 
 /// The table layout of a list.
 struct Table {
+    enum Paging { case none, cursor, afterID }
+
     /// The singular noun for one listed item, such as "lock".
     let noun: String
     /// Each column's title and JSON path; `holder.owner` is a nested field.
@@ -25,8 +27,8 @@ struct Table {
     var booleanLabels = (yes: "yes", no: "no")
     /// The name of the response's JSON field that holds the items.
     var items = "items"
-    /// Whether the list is paginated.
-    var hasPages = true
+    /// How the list continues after a page.
+    var paging: Paging = .cursor
     /// The paths of fields whose presence matters even if their text is empty.
     var flags: Set<String> = []
     /// The JSON field whose elements get rows of their own below their item.
@@ -35,45 +37,29 @@ struct Table {
     /// The maximum number of rows shown; the summary counts all items.
     private static let maxRows = 1_000
 
-    /// Prints all items, or the page that `page` selects.
-    func print(
-        _ request: ParleyRequest, _ page: PageOptions?, _ connection: ClientOptions,
-        waiting: Instant.TimeAmount = .zero
-    ) throws(CommandFailure) {
-        var client = try connection.client(waiting: waiting)
-        var (rows, total, cursor) = ([columns.map(\.title)], 0, page?.cursor)
+    func print(_ listing: Listing) {
+        var rows: [[String]] = [columns.map(\.title)]
         var counts: [(state: String, count: Int)] = []
-        repeat {
-            var pageRequest = request
-            if hasPages {
-                pageRequest.query += queryItems(
-                    ("limit", "\(page?.limit ?? Self.maxRows)"), ("cursor", cursor))
+        let total: Int = listing.items.count
+        for item in listing.items.prefix(Self.maxRows) {
+            for row in [item] + (children.flatMap { item.items($0) } ?? []) {
+                rows.append(columns.map { cell(row, $0.path) })
             }
-            let sentRequest = pageRequest
-            let json = try withClientErrors { () throws(ClientError) in
-                try client.sendChecked(sentRequest).json()
+        }
+        for item in listing.items where item[state] != nil {
+            let text = cell(item, state)
+            if let index = counts.firstIndex(where: { $0.state == text }) {
+                counts[index].count += 1
+            } else {
+                counts.append((text, 1))
             }
-            for item in json.items(items) ?? [] {
-                total += 1
-                for row in [item] + (children.flatMap { item.items($0) } ?? []) where total <= Self.maxRows {
-                    rows.append(columns.map { cell(row, $0.path) })
-                }
-                guard item[state] != nil else { continue }
-                let text = cell(item, state)
-                if let index = counts.firstIndex(where: { $0.state == text }) {
-                    counts[index].count += 1
-                } else {
-                    counts.append((text, 1))
-                }
-            }
-            cursor = json.text("next")
-        } while cursor != nil && page?.limit == nil
+        }
         var text = total > 0 ? Terminal.table(rows) : ""
         if total > Self.maxRows { text += "… and \(total - Self.maxRows) more: use --json to see all\n" }
         text += total == 0 ? "no \(noun)s" : "\(total) \(noun)\(total == 1 ? "" : "s")"
         let parts = counts.map { "\($0.count) \($0.state)" }
         if !parts.isEmpty { text += ": " + parts.joined(separator: ", ") }
-        if let cursor { text += "; next page: --cursor \(cursor)" }
+        if let cursor = listing.next { text += "; next page: --cursor \(cursor)" }
         Terminal.write(text + "\n", to: STDOUT_FILENO)
     }
 
@@ -106,17 +92,29 @@ struct Table {
     }
 }
 
-/// Sends a list request, and prints the response as a table or as JSON.
+/// Reads a list, and prints it as a table or as JSON. `maxItems` is the limit of a request without pages.
 func list(
     _ request: ParleyRequest, as table: Table, _ output: TableOptions, _ connection: ClientOptions,
-    page: PageOptions? = nil, waiting: Instant.TimeAmount = .zero
+    page: PageOptions? = nil, maxItems: (count: Int, option: String)? = nil,
+    waiting: Instant.TimeAmount = .zero
 ) throws(CommandFailure) {
+    var client: ClusterClient<CurlTransport> = try connection.client(waiting: waiting)
+    let listing: Listing = try Listing(request, as: table, page, from: &client)
     if !connection.json, output.table || Terminal.isInteractive {
-        return try table.print(request, page, connection, waiting: waiting)
+        table.print(listing)
+    } else {
+        printResponse(listing.json)
+        if let next = listing.next {
+            printWarning("the list continues: use --cursor \(next), or omit --limit")
+        }
     }
-    var plain = request
-    plain.query += page?.query ?? []
-    try sendAndPrint(plain, connection, waiting: waiting)
+    // A queue reports how many messages it has.
+    if let maxItems, listing.items.count >= maxItems.count,
+        listing["ready"]?.unsigned ?? .max > UInt64(listing.items.count)
+    {
+        let shown: String = formatCount(maxItems.count, table.noun)
+        printWarning("only \(shown) shown, and more may exist: raise \(maxItems.option)")
+    }
 }
 
 extension Table {
@@ -149,7 +147,7 @@ extension Table {
         columns: [
             ("MESSAGE", "id"), ("ENQUEUED", "enqueued_at"), ("ATTEMPT", "attempt"), ("PRIORITY", "priority"),
             ("BODY", "body"),
-        ], hasPages: false)
+        ], paging: .none)
     static let barriers = Table(
         noun: "barrier",
         columns: [
@@ -170,7 +168,7 @@ extension Table {
         columns: ["id", "address", "port", "status", "tags", "node", "maintenance"].map {
             ($0.uppercased(), $0)
         } + [("OUTPUT", "checks.output")],
-        state: "status", items: "instances", hasPages: false, flags: ["maintenance"])
+        state: "status", items: "instances", paging: .none, flags: ["maintenance"])
     static let tasks = Table(
         noun: "task",
         columns: [
@@ -207,18 +205,18 @@ extension Table {
         noun: "event",
         columns: [
             ("EVENT", "id"), ("TOPIC", "topic"), ("FROM", "origin"), ("AGE", "age_ms"), ("BODY", "body"),
-        ], hasPages: false)
+        ], paging: .afterID)
     static let faults = Table(
         noun: "fault",
         columns: [
             ("FAULT", "id"), ("KIND", "kind"), ("FROM", "from"), ("TO", "to"), ("GROUPS", "groups"),
             ("NODE", "node"), ("HEALS IN", "expires_in_ms"), ("HITS", "hits"),
-        ], state: "kind", hasPages: false)
+        ], state: "kind", paging: .none)
     static let inbox = Table(
         noun: "message",
         columns: [
             ("MESSAGE", "id"), ("FROM", "from"), ("CHANNEL", "channel"), ("TIME", "time"), ("BODY", "body"),
-        ], hasPages: false)
+        ], paging: .none)
     static let users = Table(
         noun: "user",
         columns: [
@@ -255,7 +253,7 @@ extension Table {
         columns: [
             ("TIME", "time"), ("USER", "user"), ("FROM", "address"), ("METHOD", "method"), ("ROUTE", "route"),
             ("NAME", "name"), ("PREFIX", "parameters.prefix"), ("STATUS", "status"), ("PROBLEM", "problem"),
-        ], state: "status", hasPages: false)
+        ], state: "status", paging: .none)
     static let tokens = Table(
         noun: "token",
         columns: [
@@ -267,11 +265,11 @@ extension Table {
         columns: [
             ("NODE", "name"), ("STATE", "state"), ("FOR", "since_ms"), ("SUSPECTED BY", "suspected_by"),
             ("ROUND TRIP", "rtt_ms"),
-        ], items: "members", hasPages: false)
+        ], items: "members", paging: .none)
     static let diagnoses = Table(
         noun: "node",
         columns: [
             ("NODE", "name"), ("DIAGNOSIS", "diagnosis"), ("REACHED", "reach"), ("VERDICT", "verdict"),
             ("HEARD", "heard_ms"), ("MISSED", "missed"),
-        ], state: "diagnosis", items: "members", hasPages: false)
+        ], state: "diagnosis", items: "members", paging: .none)
 }

@@ -33,7 +33,9 @@ struct AuditSubcommand: ParsableCommand {
         let request = ParleyRequest("GET", "/audit", query: queryItems(("user", user)))
         var newest = request
         newest.query += queryItems(("max", max.map { "\($0)" }))
-        guard follow else { return try list(newest, as: .audit, output, connection) }
+        guard follow else {
+            return try list(newest, as: .audit, output, connection, maxItems: (max ?? 100, "--max"))
+        }
         var client = try connection.client()
         let sentRequest = newest
         let json = try withClientErrors { () throws(ClientError) in try client.sendChecked(sentRequest).json()

@@ -33,6 +33,8 @@ struct TopSubcommand: ParsableCommand {
         columns.append(("PREFIX", "prefix"))
         var request: ParleyRequest = ParleyRequest("GET", "/top")
         request.query = queryItems(("by", by.rawValue), ("limit", String(limit)))
-        try list(request, as: Table(noun: "row", columns: columns, hasPages: false), output, connection)
+        try list(
+            request, as: Table(noun: "row", columns: columns, paging: .none), output, connection,
+            maxItems: (limit, "--limit"))
     }
 }

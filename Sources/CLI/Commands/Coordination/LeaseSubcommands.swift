@@ -121,7 +121,7 @@ struct LeaseList: ParsableCommand {
             let page = try withClientErrors { () throws(ClientError) in
                 try client.leases(limit: 1_000, cursor: cursor)
             }
-            cursor = page.leases.isEmpty ? nil : page.next
+            cursor = page.next
             if connection.json { printResponse(page.body) }
             for lease in page.leases {
                 rows.append([
@@ -147,6 +147,7 @@ struct LeaseShow: ParsableCommand {
     func run() throws {
         var client = try connection.client()
         let lease = try withClientErrors { () throws(ClientError) in try client.lease(id) }
+        if lease.json["more"] != nil { printWarning("the lease has more keys than a node lists") }
         if connection.json { return printResponse(lease.body) }
         var rows = [["lease", Terminal.printable(lease.id.rawBytes)]]
         rows.append(["ttl", DurationArgument(lease.timeToLive).defaultValueDescription])

@@ -161,7 +161,7 @@ struct QueueSubcommand: ParsableCommand {
         func run() throws {
             let query: [(name: String, value: String?)] = [("limit", "\(limit)")]
             let request = ParleyRequest("GET", ParleyRequest.path("/queues", queue, "/peek"), query: query)
-            try list(request, as: .messages, output, connection)
+            try list(request, as: .messages, output, connection, maxItems: (limit, "--limit"))
         }
     }
 

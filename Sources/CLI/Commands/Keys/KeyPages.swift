@@ -40,7 +40,7 @@ struct KeyPages {
             guard let items = json.items("items") else {
                 throw .malformed("the \"items\" field is missing", response.endpoint)
             }
-            self.position = items.isEmpty ? nil : json.text("next").map { [("cursor", $0)] }
+            self.position = json.text("next").map { [("cursor", $0)] }
             let fitting: Int = Self.pageBytes * items.count / response.body.count
             limit = max(1, min(fitting, limit * Self.maxGrowth, Self.maxPageKeys))
             return (items, json.number("revision"))

@@ -164,8 +164,6 @@ struct Delete: ParsableCommand, AcceptsRawBytes {
         guard (key == nil) != (prefix == nil) else {
             throw ValidationError("specify either a <key> or --prefix")
         }
-        // An unset shell variable must not delete every key.
-        if prefix == "" { throw ValidationError("--prefix is empty, which would delete every key") }
         if dryRun, prefix == nil { throw ValidationError("--dry-run needs --prefix") }
         if prefix != nil, ifRevision != nil {
             throw ValidationError("--if-revision needs a key, not --prefix")
@@ -235,9 +233,10 @@ struct List: ParsableCommand, AcceptsRawBytes {
                     consistency: consistency, cursor: cursor)
             }
             remaining -= page.items.count
-            cursor = page.items.isEmpty ? nil : page.next
+            cursor = page.next
             if connection.json { printResponse(page.body) } else { show(page.items) }
         } while cursor != nil && remaining > 0
+        if cursor != nil { printWarning("more keys exist: raise or omit --limit") }
     }
 
     private func show(_ items: [ListedItem]) {
