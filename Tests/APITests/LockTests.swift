@@ -26,7 +26,8 @@ import Testing
                 == .act(AcquireLock(LockRequest(lock, lease: "l-1"))))
         #expect(try command(.post, "\(path)/renew?token=7") == .act(RenewLock(lock, token: 7)))
         #expect(try command(.post, "\(path)/release?token=7") == .act(ReleaseLock(lock, token: 7)))
-        #expect(try command(.delete, path) == .act(BreakLock(lock)))
+        #expect(try command(.delete, path) == .act(RevokeLock(lock)))
+        #expect(try command(.delete, path + "?force") == .act(BreakLock(lock)))
         let election = LockID(.election, "e")
         #expect(
             try command(.post, "/elections/e/campaign?candidate=a&value=v&priority=3&wait=5s")
@@ -43,8 +44,11 @@ import Testing
                 == .act(AcquireLock(LockRequest(semaphore, owner: "o", permits: 2))))
         #expect(try command(.post, "/semaphores/s/release?token=1") == .act(ReleaseLock(semaphore, token: 1)))
         #expect(try command(.post, "/semaphores/s/renew?token=1") == .act(RenewLock(semaphore, token: 1)))
-        #expect(try command(.delete, "/semaphores/s") == .act(BreakLock(semaphore)))
-        #expect(try write(.post, "/locks/a/acquire?hold").hold?.revokesOnDisconnect == true)
+        #expect(try command(.delete, "/semaphores/s") == .act(RevokeLock(semaphore)))
+        #expect(try command(.delete, "/semaphores/s?force") == .act(BreakLock(semaphore)))
+        #expect(try write(.post, "/locks/a/acquire?hold").hold?.revokesOnDisconnect == false)
+        #expect(
+            try write(.post, "/locks/a/acquire?hold&on_disconnect=revoke").hold?.revokesOnDisconnect == true)
         #expect(try write(.post, "/locks/a/acquire").hold == nil)
     }
 
@@ -100,6 +104,8 @@ import Testing
         #expect(try #require(stale.json["current_token"]?.integer) > token)
         #expect(try fixture.answer(.post, "/locks/x/renew?token=\(token)").code == "not_holder")
         #expect(try fixture.answer(.delete, "/locks/x").json["holders"]?.integer == 1)
+        #expect(try fixture.answer(.post, "/locks/x/acquire").code == "lock_held")
+        #expect(try fixture.answer(.delete, "/locks/x?force").json["holders"]?.integer == 1)
         #expect(try fixture.answer(.delete, "/locks/x").code == "lock_not_found")
         #expect(try fixture.get("/locks/x")?.json["held"]?.bool == false)
     }
@@ -148,6 +154,8 @@ import Testing
         let state = try #require(try fixture.get("/semaphores/s")).json
         #expect(state["held"]?.integer == 2 && state["holders"]?.elements?.count == 1)
         #expect(try fixture.answer(.delete, "/semaphores/s").json["deleted"]?.bool == true)
+        #expect(try fixture.answer(.post, "/semaphores/s/acquire").code == "semaphore_not_found")
+        #expect(try fixture.answer(.delete, "/semaphores/s?force").json["deleted"]?.bool == true)
         #expect(try fixture.answer(.delete, "/semaphores/s").code == "semaphore_not_found")
     }
 

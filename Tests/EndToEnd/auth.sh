@@ -77,7 +77,7 @@ same "an unknown user" unauthenticated "$(code -u nobody:wrong "$a/kv/app/a")"
 
 # What is taken away ends.
 curl -sN -m 20 "${Z[@]}" "$b/watch?prefix=" >"$WORK/watch" & watching=$!
-curl -sN -m 20 "${Z[@]}" -X POST "$c/locks/app/acquire?hold&ttl=60s" >"$WORK/hold" & holding=$!
+curl -sN -m 20 "${Z[@]}" -X POST "$c/locks/app/acquire?hold&on_disconnect=revoke&ttl=60s" >"$WORK/hold" & holding=$!
 begun() { grep -q token "$WORK/hold"; }
 check "a lock is held" within 5 begun
 json "${R[@]}" -X PUT "$a/kv/app/b" -d 1 >/dev/null

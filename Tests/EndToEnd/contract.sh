@@ -84,7 +84,7 @@ gone() { [ "$(curl -s -o /dev/null -w '%{http_code}' "$1")" = 404 ]; }
 
 lock_held() {
     local C
-    curl -sN -X POST "$P/locks/$K/acquire?owner=$USER&wait=1h&hold" >"$K.got" & C=$!; until [ -s "$K.got" ]; do sleep .1; done
+    curl -sN -X POST "$P/locks/$K/acquire?owner=$USER&wait=1h&hold&on_disconnect=revoke" >"$K.got" & C=$!; until [ -s "$K.got" ]; do sleep .1; done
     jq_is .holder.owner "$Q/locks/$K" me || return 1
     end_job "$C"
     soon jq_is .held "$Q/locks/$K" false
@@ -99,7 +99,7 @@ lock_fences() {
 before_election() { curl -sN -m 30 "$P/elections/$K/watch" >"$K.seen" & watched=$!; soon test -s "$K.seen"; }
 election() {
     local held
-    curl -sN -X POST "$P/elections/$K/campaign?candidate=$HOSTNAME&wait=24h&hold" >"$K.won" & held=$!
+    curl -sN -X POST "$P/elections/$K/campaign?candidate=$HOSTNAME&wait=24h&hold&on_disconnect=revoke" >"$K.won" & held=$!
     soon test -s "$K.won" && soon jq_is .leader.candidate "$Q/elections/$K" here || return 1
     end_job "$held"
     soon gone "$Q/elections/$K" || return 1
@@ -109,7 +109,7 @@ election() {
 
 semaphore() {
     local held
-    curl -sf -X PUT "$P/semaphores/$K?permits=2" >/dev/null; curl -sN -X POST "$P/semaphores/$K/acquire?wait=1h&hold" >"$K.permits" & held=$!
+    curl -sf -X PUT "$P/semaphores/$K?permits=2" >/dev/null; curl -sN -X POST "$P/semaphores/$K/acquire?wait=1h&hold&on_disconnect=revoke" >"$K.permits" & held=$!
     soon test -s "$K.permits"
     jq_is .available "$Q/semaphores/$K" 1 || return 1
     end_job "$held"

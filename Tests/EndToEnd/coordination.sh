@@ -31,7 +31,8 @@ check "a lock is held while curl runs" until_true held true
 sleep 4
 check "and longer than its ttl" held true
 kill "$HOLD"; wait "$HOLD" 2>/dev/null || true
-check "and is free when curl is gone" until_true held false
+check "it outlasts curl" held true
+check "and is free after its ttl" until_true held false
 
 # Readers share, a writer waits for them, and a reader behind it waits too.
 r1=$(post "$a/locks/rw/acquire?owner=r1&mode=read" | jq .token)
@@ -82,7 +83,9 @@ check "and still does, once" stands b
 post "$a/locks/again/release?token=$token" >/dev/null
 wait "$B"
 check "it has the lock, whoever asks" equals "$(jq .token "$WORK/again")" "$(post -H 'Idempotency-Key: again' "$a/locks/again/acquire?owner=b&ttl=60s&wait=60s" | jq .token)"
-same "and the answer is the same" "$(cat "$WORK/again")" "$(post -H 'Idempotency-Key: again' "$a/locks/again/acquire?owner=b&ttl=60s&wait=60s")"
+timeless() { jq -ce 'del(.remaining_ms, .valid_ms)'; }
+same "and the answer is the same, apart from its times" "$(timeless <"$WORK/again")" \
+    "$(post -H 'Idempotency-Key: again' "$a/locks/again/acquire?owner=b&ttl=60s&wait=60s" | timeless)"
 
 # A receiver may be there before the queue.
 post "$a/queues/new/receive?wait=20s" >"$WORK/new" & B=$!

@@ -79,7 +79,7 @@ same "a merged request counts once against a rate limit" "200 429" \
 parley limit remove carol >/dev/null
 same "both need a user" "401 401" "$(status "$(url 2)/ns/parts/kv") $(status "$(url 2)/ns/parts/watch")"
 same "the relay route is closed to users" 403 "$(status -H "Authorization: Bearer $carol" "$(url 1)/peer/relay" -d x)"
-curl -sN -m 60 -H "Authorization: Bearer $carol" -X POST "$(url 2)/ns/solo/locks/job/acquire?owner=c&ttl=3s&hold" >"$WORK/hold" &
+curl -sN -m 60 -H "Authorization: Bearer $carol" -X POST "$(url 2)/ns/solo/locks/job/acquire?owner=c&ttl=3s&hold&on_disconnect=revoke" >"$WORK/hold" &
 PID[99]=$!
 within 5 grep -qs renewed_at "$WORK/hold"
 same "the replica audits a relayed write" "carol 127.0.0.1" \

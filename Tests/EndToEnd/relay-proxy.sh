@@ -95,7 +95,7 @@ python3 - "$((PORT + 3))" <<'PYTHON'
 import socket, sys, time
 for number in range(60):
     with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as client:
-        client.sendall(b"POST /ns/one/locks/closed%d/acquire?ttl=200s&hold HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" % number)
+        client.sendall(b"POST /ns/one/locks/closed%d/acquire?ttl=200s&hold&on_disconnect=revoke HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" % number)
         time.sleep(number * 0.0003)
 PYTHON
 has_no_locks() { [ "$(call "$(url 4)/ns/one/locks" | jq '.items | length')" = 0 ]; }

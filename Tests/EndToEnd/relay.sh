@@ -10,7 +10,7 @@ header() { curl -s -m 15 -o /dev/null -w "%header{$1}" "${@:2}"; }
 is_ready() { [ "$(status "$(url "$1")/readyz")" = 200 ]; }
 is_placed() { [ "$(call "$(url 1)/ns/a" | jq -r '.state + " " + (.nodes | join(","))')" = "ready $1" ]; }
 hold() { # hold NODE LOCK TTL: its stream goes to $WORK/LOCK, and its curl is PID[99]
-    curl -sN -X POST "$(url "$1")/ns/a/locks/$2/acquire?owner=me&ttl=$3&hold" >"$WORK/$2" &
+    curl -sN -X POST "$(url "$1")/ns/a/locks/$2/acquire?owner=me&ttl=$3&hold&on_disconnect=revoke" >"$WORK/$2" &
     PID[99]=$!
     within 10 grep -qs renewed_at "$WORK/$2"
     token=$(head -1 "$WORK/$2" | jq .token)

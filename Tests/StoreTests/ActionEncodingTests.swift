@@ -84,7 +84,8 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
     }
 
     @Test func `the encoding of lock actions is stable`() {
-        var log = Transcript()
+        // From level 6, a waiter draws a further number.
+        var log = Transcript(store: TimedStore(level: .oldestServed))
         let (lock, election) = (LockID(.lock, "k"), LockID(.election, "e"))
         func acquire(_ name: String, _ request: LockRequest) -> UInt64 {
             let outcome = log.record(name, .act(AcquireLock(request)))

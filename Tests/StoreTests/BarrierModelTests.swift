@@ -11,6 +11,8 @@ private struct NaiveBarrier {
     var arrived: [String] = []
     /// The leases of those parties.
     var leases: [String: String] = [:]
+    /// When the arrivals that do not wait and have no lease expire.
+    var expiries: [String: Int64] = [:]
     var released: [String] = []
     var releasedGeneration: UInt64 = 0
     var releasedLeases: [String: String] = [:]
@@ -45,9 +47,17 @@ private struct BarrierTrial {
         case 79..<84: abandon()
         case 84..<92:
             store.apply(.act(GrantLease(LeaseSettings(id: "l\(random.below(3))", timeToLive: 1 << 40))))
-        default: store.advance(Int64(random.below(80)))
+        default: advance(Int64(random.below(random.below(10) == 0 ? 20_000 : 80)))
         }
         checkSettled()
+    }
+
+    /// Every wait is shorter than its waiter's lease, so only its own end withdraws it.
+    private mutating func advance(_ milliseconds: Int64) {
+        store.advance(milliseconds)
+        let timedOut = store.settled.keys.compactMap { waiting[$0] }.filter { !$0.leaves }.map(\.member)
+        let (now, expiries) = (store.now, model?.expiries ?? [:])
+        model?.arrived.removeAll { timedOut.contains($0) || expiries[$0] ?? .max <= now }
     }
 
     /// Checks that every waiting request has its row and that only the expected ones completed.
@@ -87,7 +97,9 @@ private struct BarrierTrial {
                 #expect(wait.generation == model?.generation && model?.arrived.contains(wait.member) == true)
             }
         }
-        #expect(store.deadlines.count == waiting.count + leaseCount)
+        let expiring = model.map { model in model.arrived.count { model.expiries[$0] != nil } } ?? 0
+        let waiterLeases = waiting.values.count { !$0.leaves }
+        #expect(store.deadlines.count == waiting.count + waiterLeases + expiring + leaseCount)
         let requests = store.keyspace.coordination.count(RowKey(.request))
         #expect(requests == waiting.count)
     }
@@ -127,6 +139,7 @@ private struct BarrierTrial {
         if model.released.contains(member) { model.left.insert(member) }
         if !model.arrived.contains(member) { model.arrived.append(member) }
         model.leases[member] = lease
+        model.expiries[member] = wait == 0 && lease == nil ? store.now + 10_000 : nil
         let count = model.arrived.count
         guard count == model.parties else {
             let expected: BarrierOutcome =

@@ -29,7 +29,7 @@ import Testing
             store.barrier(.arrive("b", wait), id: first)
                 == .barrier(.waiting(generation: 1, arrived: 1, parties: 3)))
         store.barrier(.arrive("b", Arrival(member: "w2", wait: 1000)), id: second)
-        #expect(store.settled.isEmpty && store.deadlines.count == 2)
+        #expect(store.settled.isEmpty && store.deadlines.count == 4)
         #expect(
             store.barrier(.arrive("b", Arrival(member: "w3", wait: 1000)))
                 == .barrier(.released(generation: 1, index: 3, parties: 3)))
@@ -44,14 +44,14 @@ import Testing
                 == .barrier(.arrived(generation: 2, arrived: 1, parties: 3)))
     }
 
-    @Test func `an arrival outlasts its wait, counts once, and can learn of the release later`() {
+    @Test func `an arrival ends with its wait, and one that does not wait can learn of the release later`() {
         var store = store(2)
         let request = store.nextRequest()
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 500)), id: request)
         store.advance(499)
         #expect(store.settled.isEmpty)
         store.advance(1)
-        #expect(store.settled[request] == .barrier(.arrived(generation: 1, arrived: 1, parties: 2)))
+        #expect(store.settled[request] == .barrier(.withdrawn(generation: 1, arrived: 0, parties: 2)))
         #expect(
             store.barrier(.arrive("b", Arrival(member: "w1")))
                 == .barrier(.arrived(generation: 1, arrived: 1, parties: 2)))
@@ -227,6 +227,7 @@ import Testing
             rejection(store.barrier(.configure("b", BarrierSettings(parties: 2))))
                 == .partiesMismatch("b", parties: 3))
         store.barrier(.configure("b", BarrierSettings(parties: 3, timeToLive: 10)))
-        #expect(store.deadlines.count == 1)
+        // The barrier's timer, and that of the arrival.
+        #expect(store.deadlines.count == 2)
     }
 }

@@ -118,6 +118,7 @@ struct LockFixture {
         case .tooManyWaiters: "too many wait"
         case .tooManyPermits(_, let wanted, let permits): "\(wanted) of \(permits) permits"
         case .leaseEnded(_, let lease): "lease \(lease) has ended"
+        case .waiterExpired: "expired"
         case .delayedKey: "delayed"
         }
     }

@@ -137,7 +137,12 @@ extension Keyspace {
         guard rows.count(RowKey(.lockHolder)) == holds else { return "holders left over" }
         guard rows.count(RowKey(.lockWaiter)) == waiters else { return "waiters left over" }
         guard rows.count(RowKey(.request)) == holds + waiters else { return "requests left over" }
-        guard rows.timerCount == timers + waiters else { return "timers left over" }
+        let leased = rules.expiresWaiters ? waiters : 0
+        for kind in [RowKind.waiterLease, .leasedWaiter, .waiterLeaseID]
+        where rows.count(RowKey(kind)) != leased {
+            return "the waiters' leases are wrong"
+        }
+        guard rows.timerCount == timers + waiters + leased else { return "timers left over" }
         return rows.dirtyLocks.isEmpty ? nil : "a queue was not looked at"
     }
 }

@@ -122,6 +122,7 @@ struct LockModelTests {
                 guard let waiter: LockWaiterRow = keyspace.coordination.value(row) else { continue }
                 model.end { $0.request == waiter.request.low }
             }
+            for case .waiterLease(let id) in targets { model.end { $0.request == id.low } }
             for case .lockDelay(let row) in targets { model.locks[LockID(of: row)]?.delay = nil }
             for case .lease(let id) in targets {
                 model.expire(id, delay: keyspace.lease(id)?.settings.lockDelay ?? 0)

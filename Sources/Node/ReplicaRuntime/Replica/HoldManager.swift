@@ -11,6 +11,7 @@ package final class HoldManager: LoopComponent {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
     private let responder: Responder
     private let permissions: PermissionChecker
     private let submitter: CommandSubmitter
@@ -23,6 +24,7 @@ package final class HoldManager: LoopComponent {
         environment = services.environment
         core = services.core
         transport = services.transport
+        inFlight = services.inFlight
         responder = services.responder
         permissions = services.permissions
         submitter = services.submitter
@@ -74,6 +76,7 @@ package final class HoldManager: LoopComponent {
                 responder.api.problem(
                     HTTPAPI.problem(denial), traits: plan.traits, context: core.responseContext()))
         }
+        let grantedAfter: Instant = inFlight[handle]?.grantedAfter ?? now
         responder.recordResponse(on: handle, response)
         var head = responder.api.renderHold(response)
         responder.addHeaders(to: &head, for: handle)
@@ -82,7 +85,7 @@ package final class HoldManager: LoopComponent {
         let hold = LeaseHold(
             lease: lease.id, lockRequest: lockRequest, timeToLive: timeToLive, onDisconnect: end,
             renewAt: now,
-            validUntil: now + timeToLive, member: resumed?.member ?? member)
+            validUntil: grantedAfter + timeToLive, member: resumed?.member ?? member)
         if origin != nil { head.addField(HoldDescriptor.header, HoldDescriptor(hold, at: now).encoded) }
         guard transport.beginStream(handle, head) else {
             // The client has not learned of the lock, so it can't be using it.

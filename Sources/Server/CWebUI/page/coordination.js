@@ -51,7 +51,7 @@ const locks = new List({
         held &&
         actionButton("Break", {
             title: `Break lock ${name}, held by ${holder?.owner ?? "readers"}?`,
-            text: "The next waiter acquires it. The holder may keep running; only fencing tokens stop its writes.",
+            text: "The holder cannot renew it. The next waiter acquires it when the holder has stopped, or after its TTL.",
             isDestructive: true,
             async run() {
                 const current = await ask(route("locks", name));
@@ -124,7 +124,7 @@ const barriers = new List({
     kind: "barriers",
     title: "Barriers",
     id: named,
-    hint: 'curl -X POST "$P/barriers/start/arrive?member=w1&parties=3"',
+    hint: 'curl -X POST "$P/barriers/start/arrive?member=w1&parties=3&wait=60s"',
     columns: [
         ["Barrier", named],
         ["Arrived", (barrier) => `${count(barrier.arrived)} of ${count(barrier.parties)}`],

@@ -101,7 +101,7 @@ def access_keys(client, name, api, namespace, done):
 
 
 def hold_lock(client, name, namespace, done):
-    for line in client.stream("POST", f"{namespace}/locks/{name}/acquire?ttl=10s&hold"):
+    for line in client.stream("POST", f"{namespace}/locks/{name}/acquire?ttl=10s&hold&on_disconnect=revoke"):
         assert b'"error"' not in line, f"the hold in '{namespace}' at {name}"
         if done.is_set():
             return

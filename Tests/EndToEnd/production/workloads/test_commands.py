@@ -99,7 +99,7 @@ def test_hold_continues_with_the_next_token(cluster, issuer, scope):
         return admin.get(f"{scope}/locks/held").json()["held"]
 
     admin = cluster.client(user=ADMIN)
-    _, stream = hold("POST", f"{scope}/locks/held/acquire?hold&ttl=5m")
+    _, stream = hold("POST", f"{scope}/locks/held/acquire?hold&on_disconnect=revoke&ttl=5m")
     first, *_, last = lines(stream)
     assert b"unauthenticated" in last
     time.sleep(1)  # A release would follow the end of the stream.
