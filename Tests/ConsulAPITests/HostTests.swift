@@ -1,3 +1,4 @@
+import Admission
 import ConsulAPI
 import HTTP
 import JSON
@@ -32,6 +33,43 @@ extension TestNode {
         #expect(node.local(2, .get, "catalog/service/web?near=_agent").column("Node") == ["n2", "n1"])
         node.send(.put, "agent/service/deregister/web", from: "10.0.0.1")
         #expect(node.passingHosts == ["10.0.0.2"] && node.local(1, .get, "agent/services").text == "{}")
+    }
+
+    @Test func `an instance under an address keeps working, and moves to its host's name`() {
+        node.put("agent/service/register", web)
+        node.hostNames["192.0.2.1"] = "mq1"
+        #expect(node.put("agent/check/pass/service:web").status == 200)
+        #expect(node.get("catalog/service/web").column("Node") == ["192.0.2.1"])
+        node.put("agent/service/register", web)
+        #expect(
+            node.get("catalog/service/web").column("Node") == ["mq1"] && node.passingHosts == ["192.0.2.1"])
+        node.hostNames = [:]
+        node.now = node.now + .seconds(10)
+        #expect(node.put("agent/check/pass/service:web").status == 200)
+    }
+
+    @Test func `a host takes no name of a node or of another host`() {
+        node.clusterNodes = [ConsulMember(name: "n1", host: "10.0.0.1", port: 7071)]
+        node.put("catalog/register", #"{"Node":"db","Address":"192.0.2.9"}"#)
+        for (index, name) in ["mq1", "mq1", "N1", "db", "localhost"].enumerated() {
+            node.hostNames["192.0.2.\(index)"] = name
+            node.send(.put, "agent/service/register", web, from: "192.0.2.\(index)")
+        }
+        #expect(node.get("catalog/service/web").column("Node") == (1...4).map { "192.0.2.\($0)" } + ["mq1"])
+    }
+
+    @Test func `only calls that need the name wait for its lookup`() {
+        node.put("agent/service/register", web)
+        node.isResolving = true
+        func waits(_ path: String) -> Bool {
+            let request = Request(method: .put, target: "/v1/" + path, body: [])
+            return node.server.awaitsHostName(
+                ConsulCall(
+                    request, ConsulRequest(request, datacenter: "dc1", parsesBody: false),
+                    from: ClientInfo(address: "192.0.2.1"), on: Exchange(), to: node))
+        }
+        #expect(["agent/service/register", "session/create", "agent/check/pass/other"].allSatisfy(waits))
+        #expect(!["agent/check/pass/service:web", "kv/a", "session/renew/a"].contains(where: waits))
     }
 
     @Test func `an instance from before an upgrade keeps working, and moves with its session`() {

@@ -55,6 +55,13 @@ final class TestNode: ConsulBackend {
             host: self, policy: TransportPolicy(), limiter: RateLimiter(), scheduler: scheduler.calls),
         datacenter: "dc1")
 
+    var hostNames: [String: String] = [:]
+    var isResolving = false
+
+    func hostName(of address: String) -> (name: String?, isPending: Bool) {
+        (hostNames[address], isResolving)
+    }
+
     init(level: FormatLevel = .newest) { keyspace = Keyspace(level: level) }
 
     @discardableResult func apply(_ operation: Store.Operation) -> Outcome {

@@ -25,6 +25,17 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
         return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
+    /// Returns the address's name; nil if it has none. Blocks on the resolver, and throws if that fails.
+    public func lookUpName() throws(ListenError) -> String? {
+        var text: [CChar] = [CChar](repeating: 0, count: Int(NI_MAXHOST))
+        let failure: Int32 = withUnsafeSockaddr { address, length in
+            getnameinfo(address, length, &text, socklen_t(text.count), nil, 0, NI_NAMEREQD)
+        }
+        if failure == EAI_NONAME { return nil }
+        guard failure == 0 else { throw .unknownHost(host, reason: String(cString: gai_strerror(failure))) }
+        return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+
     /// `host:port`, with brackets around an IPv6 host.
     public var description: String { family == AF_INET6 ? "[\(host)]:\(port)" : "\(host):\(port)" }
 

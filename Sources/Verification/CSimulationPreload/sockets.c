@@ -123,3 +123,9 @@ int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints
     numeric.ai_flags = (numeric.ai_flags | AI_NUMERICHOST) & ~AI_ADDRCONFIG;
     return REAL(getaddrinfo)(host, port, &numeric, result);
 }
+
+int getnameinfo(const struct sockaddr *address, socklen_t length, char *host, socklen_t host_length,
+                char *port, socklen_t port_length, int flags) {
+    if (flags & NI_NAMEREQD) return EAI_NONAME;
+    return REAL(getnameinfo)(address, length, host, host_length, port, port_length, flags);
+}

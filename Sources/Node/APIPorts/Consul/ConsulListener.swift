@@ -17,6 +17,9 @@ import Store
 /// blocking queries.
 final class ConsulListener: EventSource {
     private static let replicaStopped: ConsulError = .unavailable("the replica on this node has stopped")
+    /// Further calls do not wait for their host's name.
+    private static let maxUnnamed: Int = 1_024
+    private static let namePollInterval: Instant.TimeAmount = .milliseconds(10)
 
     let socket: APISocket
     private let context: PortContext
@@ -28,6 +31,9 @@ final class ConsulListener: EventSource {
     private var binding: (replica: ConsulReplicaAdapter, server: ConsulServer)?
     private var inbound: [Inbound] = []
     private var calls: [ConnectionID: ConsulCall] = [:]
+    /// The admitted calls that wait for their host's name, at most for ``HostNames/timeout``.
+    private var unnamed: [(call: ConsulCall, deadline: Instant)] = []
+    private var nextNamePoll: Instant = .never
     /// When the blocked queries are next checked for lost permissions and a lost leader.
     private var nextCheck = Instant.zero
     private var deliveredIndex = LogIndex.zero
@@ -78,7 +84,7 @@ final class ConsulListener: EventSource {
     var deadline: Instant {
         guard inbound.isEmpty, binding?.replica.needsTurn != true else { return .zero }
         let blocked = blockedCount > 0 ? min(nextCheck, binding?.server.deadline ?? .never) : .never
-        return min(socket.server.deadline, blocked, port.deadline)
+        return min(socket.server.deadline, blocked, port.deadline, nextNamePoll)
     }
 
     /// Returns false if the event belongs to another port.
@@ -91,6 +97,7 @@ final class ConsulListener: EventSource {
         if binding?.replica.needsTurn == true { binding?.replica.wake() }
         socket.server.decrypt(into: &inbound)
         if socket.server.deadline <= now { socket.server.expire(at: now, on: poller, into: &inbound) }
+        if nextNamePoll <= now { serveNamed() }
         var position = 0
         // A response may append the next pipelined request.
         while position < inbound.count {
@@ -163,6 +170,18 @@ final class ConsulListener: EventSource {
         port.admit(call, from: self)
     }
 
+    private func serveNamed() {
+        for entry in exchange(&unnamed, with: []) where !entry.call.isFinished {
+            if now < entry.deadline, binding?.server.awaitsHostName(entry.call) == true {
+                unnamed.append(entry)
+            } else {
+                if binding?.replica.namespace != nil { binding?.replica.wake() }
+                binding?.server.begin(entry.call)
+            }
+        }
+        nextNamePoll = unnamed.isEmpty ? .never : now + Self.namePollInterval
+    }
+
     private func forwardedClient(of request: Request, from peer: ClientInfo) -> ClientInfo? {
         proxies.client(behind: peer.address, forwardedFor: request.fields(named: "x-forwarded-for")).map {
             ClientInfo(
@@ -224,6 +243,12 @@ extension ConsulListener: Frontend {
         return false
     }
 
-    func serve(_ call: ConsulCall) { binding?.server.begin(call) }
+    func serve(_ call: ConsulCall) {
+        guard let server = binding?.server else { return }
+        guard server.awaitsHostName(call), unnamed.count < Self.maxUnnamed else { return server.begin(call) }
+        unnamed.append((call, now + HostNames.timeout))
+        nextNamePoll = min(nextNamePoll, now + Self.namePollInterval)
+    }
+
     func refuse(_ call: ConsulCall, _ refusal: Refusal) { call.refuse(refusal) }
 }

@@ -22,6 +22,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     private var interfaces: [NetworkInterface] = []
     private var nextInterfaceRead: Instant = .zero
     private var nextWarning: Instant = .zero
+    private let hostNames: HostNames = HostNames()
     let formerNodeNames: FormerNodeNames = FormerNodeNames()
 
     init(_ handle: ReplicaHandle, namespace: NamespaceReplica?, shared: SharedServices) {
@@ -63,6 +64,10 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
             interfaces = NetworkInterface.all() ?? interfaces
         }
         return (namespace?.nodes ?? memberList).networks(interfaces).isContainer(address)
+    }
+
+    func hostName(of address: String) -> (name: String?, isPending: Bool) {
+        hostNames.name(of: address, at: now)
     }
 
     func warn(_ text: String) {

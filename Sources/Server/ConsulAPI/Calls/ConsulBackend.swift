@@ -37,6 +37,8 @@ package protocol ConsulBackend: AnyObject {
     func readIndex(then: @escaping (ConsulError?) -> Void)
     /// Returns whether an address belongs to a container on this node's machine.
     func isContainer(_ address: String) -> Bool
+    /// Returns the last known host name of an address, and whether a lookup may soon change it.
+    func hostName(of address: String) -> (name: String?, isPending: Bool)
     /// Logs a client's probable mistake, unless one was logged recently.
     func warn(_ text: String)
 }

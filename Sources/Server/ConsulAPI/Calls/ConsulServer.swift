@@ -15,6 +15,20 @@ package final class ConsulServer {
         queries = QueryRunner(executor)
     }
 
+    /// Returns whether a call should wait, because it depends on a host name that is being looked up.
+    package func awaitsHostName(_ call: ConsulCall) -> Bool {
+        guard let route = call.route, route != .key, route == .createSession || route.isAgentRead else {
+            return false
+        }
+        let host: CallerHost = CallerHost(of: call)
+        guard host.isProvisional else { return false }
+        // A slow resolver must not make a TTL expire.
+        guard [.passCheck, .warnCheck, .failCheck, .updateCheck].contains(route),
+            let id = try? call.name(of: "check ID")
+        else { return true }
+        return !host.hasCheck(id, in: executor.backend.keyspace)
+    }
+
     /// Serves an admitted call.
     package func begin(_ call: ConsulCall) {
         if let error = call.parseError { return call.fail(error) }

@@ -5,8 +5,11 @@ import Store
 /// The host of a client, which takes the place of Consul's agent.
 ///
 /// A machine that runs a node has that node's name, and includes its `localhost` clients and its containers.
-/// Any other host is named by its address.
+/// Any other host has its host name, or its address if that name is unknown or taken.
 struct CallerHost: Sendable {
+    /// How many of a name's instances are compared with the caller's address.
+    private static let maxExamined: Int = 4
+
     private(set) var name: String
     private(set) var address: String
     /// The names under which the host may have registered before an upgrade or a change of members.
@@ -16,6 +19,8 @@ struct CallerHost: Sendable {
     private var containerAddress: String?
     /// Whether no node can reach the host's `localhost`.
     private(set) var isRemote: Bool = false
+    /// Whether ``name`` may change once a lookup has ended.
+    private(set) var isProvisional: Bool = false
 
     init(of call: ConsulCall) {
         let client: String = call.client.address
@@ -36,11 +41,37 @@ struct CallerHost: Sendable {
         formerNames = backend.formerNodeNames.names(
             at: machine, nodes: nodes, in: backend.keyspace, now: backend.now)
         isRemote = names.isEmpty && !CheckTarget.isLoopback(client)
-        guard let first = names.first else { return }
+        guard let first = names.first else {
+            if !HostAddress.isLocalhost(client) { takeHostName(from: backend, beside: nodes) }
+            return
+        }
         name = first
         address = HostAddress.published(machine) ?? client
         formerNames = Set(formerNames + names + [machine, client]).subtracting([first]).sorted()
         otherMachines = nodes.map(\.host).filter { $0 != machine }
+    }
+
+    private mutating func takeHostName(from backend: any ConsulBackend, beside nodes: [ConsulMember]) {
+        let found: (name: String?, isPending: Bool) = backend.hostName(of: address)
+        isProvisional = found.isPending
+        guard let wanted = found.name, Store.Limits.isValidName(wanted), !CheckTarget.isLoopback(wanted)
+        else {
+            return
+        }
+        let folded: String = ServiceName.folded(wanted)
+        let state: Keyspace = backend.keyspace
+        guard !nodes.contains(where: { ServiceName.folded($0.name) == folded }),
+            state.instanceKeys(onHost: wanted, limit: Self.maxExamined).allSatisfy({
+                state.instance($0)?.nodeAddress == address
+            })
+        else { return }
+        name = wanted
+        formerNames = Set(formerNames + [address]).subtracting([wanted]).sorted()
+    }
+
+    /// Returns whether the host has a check under any name that it is known by.
+    func hasCheck(_ id: String, in state: Keyspace) -> Bool {
+        (try? state.instance(selectedBy: .check(id, node: node(ofCheck: id, in: state)))) != nil
     }
 
     /// Returns the host under the name that has its checks, so that no registration escapes them.

@@ -1,7 +1,8 @@
 import Primitives
 import Store
 
-/// Finds the hosts that are still named after a node which was removed, or renamed by a restore.
+/// Finds the names under which an address has registered: host names, and those of nodes that were removed or
+/// renamed by a restore.
 package final class FormerNodeNames {
     private static let refreshInterval: Instant.TimeAmount = .seconds(10)
     private static let maxExamined: Int = 4
