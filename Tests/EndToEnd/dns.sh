@@ -7,7 +7,7 @@ listen=(--listen-dns "127.0.0.1:$(dns_port 1)")
 check "an invalid address is explained" fails_with host:port serve --listen-dns "$(dns_port 1)"
 check "so is an invalid domain" fails_with '"a..b"' serve "${listen[@]}" --dns-domain a..b
 check "an invalid pattern" fails_with '"*-web"' serve "${listen[@]}" --dns-publish '*-web'
-check "an empty list" fails_with "no service" serve "${listen[@]}" --dns-publish ''
+check "an empty list" fails_with "is empty" serve "${listen[@]}" --dns-publish ''
 check "and an option without the port" fails_with "need --listen-dns" serve --dns-publish web
 
 start_dns 1 --enable-faults --dns-max-lag 5s --dns-domain parley,consul,dc1.consul
@@ -52,10 +52,17 @@ within 60 is_quiescent
 sleep 5.5 # Longer than --dns-max-lag, and shorter than a quiescent group's heartbeat.
 same "a query wakes a quiescent namespace" 10.0.0.5 "$(records "$follower" $cart)"
 
+delay() { ask "$@" | sed -n 's/^;; Query time: \([0-9]*\) msec/\1/p'; }
+is_prompt() { [ "$(delay "$@")" -lt 300 ]; }
+check "a current node answers at once" within 10 is_prompt 3 $web
 get -X POST "$(url 1)/faults/partition?ttl=5m" --json '{"groups":[["n1"],["n2"],["n3"]]}' >/dev/null
 for i in 1 2; do becomes "isolated node $i stops answering" SERVFAIL rcode "$i" $web; done
 sleep 2 # Node 3 may have been the last leader.
 same "but not without --dns-max-lag" 10.0.0.7 "$(records 3 $web)"
+for name in $web "+tcp $web" no.service.parley web.service.no.ns.parley $cart; do
+    read -ra words <<<"$name"
+    check "it answers $name after current nodes" test "$(delay 3 "${words[@]}")" -ge 350
+done
 end_all
 start_dns 3 --dns-max-lag 1h
 becomes "with that option, a restarted node does not answer from its disk" SERVFAIL rcode 3 $web

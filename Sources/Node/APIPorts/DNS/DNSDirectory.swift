@@ -52,6 +52,7 @@ final class DNSDirectory: EnvironmentAccess {
         }
         // The root replica knows which namespaces exist, and whether authentication is on.
         guard rootReader.mayAnswer(root, of: nil) else { return DNSReader.unconfirmed }
+        lookups.freshness.isDoubtful = rootReader.isDoubtful(root)
         guard showsServices(in: namespace) else { return DNSRecords.unpublished }
         let known: DNSReader.Result? =
             namespace == Namespace.defaultName

@@ -17,6 +17,10 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     /// How long a query waits for a replica to wake or catch up, and how often it is retried.
     private static let maxWait = Instant.TimeAmount.milliseconds(500)
     private static let retryInterval = Instant.TimeAmount.milliseconds(10)
+    /// How long a possibly stale response is held back. It still precedes another node's failure.
+    private static let staleDelay: Instant.TimeAmount = .milliseconds(400)
+    /// Beyond this, the oldest responses leave early.
+    private static let maxDelayedBytes: Int = 4 << 20
 
     private enum Client {
         case udp(UDPResponder.ReturnPath)
@@ -28,6 +32,14 @@ package final class DNSListener: EnvironmentAccess, EventSource {
         var lookups: DNSDirectory.Lookups = DNSDirectory.Lookups()
     }
 
+    private struct Delayed {
+        let bytes: [UInt8]
+        let client: Client
+        let due: Instant
+
+        var cost: Int { bytes.count + MemoryLayout<Delayed>.stride }
+    }
+
     let environment: NodeEnvironment
     private let directory: DNSDirectory
     private let metrics: NodeMetrics
@@ -37,6 +49,8 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     private var buffer = [UInt8](repeating: 0, count: DNSQuery.maxDatagramBytes)
     private var queue: [Pending] = []
     private var waiting: [Pending] = []
+    private var delayed: ArraySlice<Delayed> = []
+    private var delayedBytes: Int = 0
     private var fetchingCount: Int = 0
     private var nextRetry = Instant.never
 
@@ -57,7 +71,9 @@ package final class DNSListener: EnvironmentAccess, EventSource {
         report(.notice("serving DNS at \(port.listen)"))
     }
 
-    var deadline: Instant { queue.isEmpty ? min(nextRetry, connections.deadline) : .zero }
+    var deadline: Instant {
+        queue.isEmpty ? min(nextRetry, connections.deadline, delayed.first?.due ?? .never) : .zero
+    }
 
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
         guard Self.tokens.contains(event.token) else { return false }
@@ -83,6 +99,7 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     func dispatch(on poller: borrowing Poller) {
         if connections.deadline <= now { connections.expire(at: now, on: poller) }
         if nextRetry <= now { (queue, waiting, nextRetry) = (queue + waiting, [], .never) }
+        if !delayed.isEmpty { sendDelayed(on: poller) }
         guard !queue.isEmpty else { return }
         let end = Clock.now() + Self.turnBudget
         var count = 0
@@ -106,7 +123,8 @@ package final class DNSListener: EnvironmentAccess, EventSource {
             }
         }
         let freshness: DNSReader.Freshness = lookups.freshness
-        // A forwarder that asks all nodes passes on the first response, which should not be a failure.
+        // A forwarder that asks all nodes passes on the first response, which should be no failure, and
+        // not stale either.
         let shouldWait: Bool = freshness.isWaking || response.code == .serverFailure
         if shouldWait, now < pending.receivedAt + Self.maxWait, waiting.count < Self.maxQueued {
             waiting.append(pending)
@@ -116,7 +134,26 @@ package final class DNSListener: EnvironmentAccess, EventSource {
         response.staleness = freshness.staleness
         metrics.record(response)
         let bytes = response.encoded(for: pending.query)
-        switch pending.client {
+        let due: Instant = pending.receivedAt + Self.staleDelay
+        guard freshness.isDoubtful, now < due else { return send(bytes, to: pending.client, on: poller) }
+        let entry: Delayed = Delayed(bytes: bytes, client: pending.client, due: due)
+        delayed.append(entry)
+        delayedBytes += entry.cost
+        sendDelayed(on: poller)
+    }
+
+    private func sendDelayed(on poller: borrowing Poller) {
+        while let first = delayed.first, first.due <= now || delayedBytes > Self.maxDelayedBytes {
+            delayed.removeFirst()
+            delayedBytes -= first.cost
+            send(first.bytes, to: first.client, on: poller)
+        }
+        // A slice keeps the elements that were removed from it.
+        if delayed.startIndex > delayed.count { delayed = ArraySlice(Array(delayed)) }
+    }
+
+    private func send(_ bytes: [UInt8], to client: Client, on poller: borrowing Poller) {
+        switch client {
         case .udp(let path): udp.send(bytes, along: path)
         case .tcp(let token): connections.send(bytes, to: token, at: now, on: poller)
         }

@@ -15,6 +15,8 @@ final class DNSReader: @unchecked Sendable {
     struct Freshness: Sendable {
         /// Whether the namespace was quiescent, and may soon be confirmed by its leader.
         var isWaking: Bool = false
+        /// Whether the node may be cut off, so that others may know better.
+        var isDoubtful: Bool = false
         /// Describes the age of a state that no leader has confirmed recently.
         var staleness: String?
     }
@@ -31,6 +33,7 @@ final class DNSReader: @unchecked Sendable {
     private static let staleTimeouts: Int = 4
 
     private let port: DNSPort
+    private let doubtfulLag: Instant.TimeAmount
     private let staleLag: Instant.TimeAmount
     private let records: DNSRecords
     /// The replicas that answer from the state on their disk; nil stands for the root. They keep doing so
@@ -39,6 +42,7 @@ final class DNSReader: @unchecked Sendable {
 
     init(_ port: DNSPort, _ configuration: NodeConfiguration) {
         self.port = port
+        doubtfulLag = configuration.electionTimeout
         staleLag = configuration.electionTimeout * Self.staleTimeouts
         records = DNSRecords(configuration)
     }
@@ -50,7 +54,7 @@ final class DNSReader: @unchecked Sendable {
             mayAnswer(replica.handle, of: group)
             ? read(subject, from: replica.handle, of: group, nodes: nodes) : Result(Self.unconfirmed)
         result.freshness.isWaking =
-            replica.isWaking && lag(of: replica.handle) > min(staleLag, port.maxLag ?? staleLag)
+            replica.isWaking && lag(of: replica.handle) > min(doubtfulLag, port.maxLag ?? doubtfulLag)
         return result
     }
 
@@ -65,6 +69,7 @@ final class DNSReader: @unchecked Sendable {
             [port] in !port.namesPublicServices || port.publishes($0, in: namespace)
         }
         var result: Result = Result(records.lookUp(subject, in: source))
+        result.freshness.isDoubtful = isDoubtful(replica)
         if lag(of: replica) >= staleLag {
             let bound: String = replica.admission.knowsAuthState ? "" : "over "
             result.freshness.staleness =
@@ -72,6 +77,8 @@ final class DNSReader: @unchecked Sendable {
         }
         return result
     }
+
+    func isDoubtful(_ replica: ReplicaHandle) -> Bool { lag(of: replica) > doubtfulLag }
 
     /// For a replica that no leader has confirmed yet, this is the time since it started.
     private func lag(of replica: ReplicaHandle) -> Instant.TimeAmount {
