@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test mutating func `a new leader grants a whole TTL and a grace period`() {
+    @Test mutating func `a new leader without a history grants a whole TTL and a grace period`() {
         track(1, .ttl, .passing, at: 100, isInherited: true)
         #expect(verdicts(at: 111) == [])
         #expect(verdicts(at: 112) == ["critical"])

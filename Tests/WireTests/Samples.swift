@@ -147,6 +147,7 @@ let samples: [Sample] = [
     Sample(description: "wake", message: .wake, bytes: hex("70")),
     Sample(
         description: "check heartbeats", message: .checkHeartbeats([5, 300]), bytes: hex("71 02 05 ac02")),
+    Sample(description: "check report", message: .checkReport([7, 8]), bytes: hex("c3 02 07 08")),
     Sample(description: "probe", message: .probe([7, 8]), bytes: hex("72 02 07 08")),
     Sample(description: "padding", message: .padding(3), bytes: hex("78 03 00 00 00")),
     Sample(description: "link failures", message: .linkFailures(2), bytes: hex("79 02")),

@@ -84,6 +84,8 @@ extension Node {
                 receiveQuiesce(from: envelope.from, now, wall)
             } else if case .checkHeartbeats(let versions) = message {
                 receiveCheckHeartbeats(versions)
+            } else if case .checkReport(let bytes) = message {
+                receiveCheckReport(bytes, from: envelope.from)
             } else if case .probe(let bytes) = message {
                 receiveProbeMessage(bytes, from: envelope.from)
             } else if case .padding = message {

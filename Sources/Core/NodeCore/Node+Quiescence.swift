@@ -57,7 +57,7 @@ extension Node {
                 case .heartbeat: if !envelope.messages.contains(.quiesce) { replica.wake(at: now) }
                 default: wake(at: now, wall: wall)
                 }
-            case .forward, .forwardRejected, .transfer, .inbox, .checkHeartbeats, .probe:
+            case .forward, .forwardRejected, .transfer, .inbox, .checkHeartbeats, .checkReport, .probe:
                 wake(at: now, wall: wall)
             }
         }

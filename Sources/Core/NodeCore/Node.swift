@@ -51,6 +51,8 @@ public struct Node: Sendable {
     var activity = Activity()
     /// The versions of the TTL checks whose heartbeats this leader has received but not handled.
     var checkHeartbeats: [UInt64] = []
+    /// The reports on checks that have not been taken yet.
+    var checkReports: [CheckReport] = []
     /// The requests for probes, and the results, that this node has received but not handled.
     var probeMessages: [(message: ProbeMessage, sender: NodeID)] = []
 

@@ -24,6 +24,8 @@ public enum PeerMessage: Sendable, Equatable {
     case checkHeartbeats([UInt64])
     /// An encoded request of the leader to probe a health check's target, or the result.
     case probe([UInt8])
+    /// An encoded report on how long the periods of health checks have run; from level 6.
+    case checkReport([UInt8])
     /// This many bytes, which test whether large requests get through.
     case padding(Int)
     /// Tells the leader how many of the sender's padded requests to it have failed in a row.

@@ -393,7 +393,7 @@ public struct Replica: Sendable {
         case .inbox(let note):
             effects.append(.deliver(note))
         // `Node` handles these itself.
-        case .digest, .quiesce, .wake, .checkHeartbeats, .probe, .padding, .linkFailures: break
+        case .digest, .quiesce, .wake, .checkHeartbeats, .checkReport, .probe, .padding, .linkFailures: break
         }
     }
 

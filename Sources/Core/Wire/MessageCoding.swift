@@ -27,6 +27,7 @@ private enum Tag: UInt8 {
     case probe = 114
     case padding = 120
     case linkFailures = 121
+    case checkReport = 195
 }
 
 extension PeerMessage {
@@ -46,7 +47,7 @@ extension PeerMessage {
         case .padding(let count): return 16 + count
         case .digest: return 128
         case .checkHeartbeats(let versions): return 16 + 10 * versions.count
-        case .probe(let bytes): return 16 + bytes.count
+        case .probe(let bytes), .checkReport(let bytes): return 16 + bytes.count
         }
     }
 
@@ -87,6 +88,9 @@ extension PeerMessage {
             writer.byte(count)
         case .probe(let bytes):
             writer.byte(Tag.probe.rawValue)
+            writer.sized(bytes)
+        case .checkReport(let bytes):
+            writer.byte(Tag.checkReport.rawValue)
             writer.sized(bytes)
         case .digest(let message):
             writer.byte(Tag.digest.rawValue)
@@ -199,6 +203,7 @@ extension PeerMessage {
             self = .padding(bytes.count)
         case .linkFailures: self = .linkFailures(try reader.byte())
         case .probe: self = .probe([UInt8](try reader.sized()))
+        case .checkReport: self = .checkReport([UInt8](try reader.sized()))
         case .digest: self = .digest(try DigestMessage(from: &reader))
         case .inbox, .tracedInbox:
             self = .inbox(
@@ -249,7 +254,7 @@ extension PeerMessage {
             let token = try reader.varint()
             return .readIndexResponse(token: token, index: try reader.bool() ? try reader.counter() : nil)
         case .forward, .forwardRejected, .inbox, .transfer, .tracedForward, .tracedInbox, .digest, .quiesce,
-            .wake, .checkHeartbeats, .probe, .padding, .linkFailures:
+            .wake, .checkHeartbeats, .checkReport, .probe, .padding, .linkFailures:
             throw .malformed
         }
     }

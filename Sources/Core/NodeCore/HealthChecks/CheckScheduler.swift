@@ -11,7 +11,7 @@ package struct DueProbe {
 }
 
 /// The leader's view of the health checks: when TTLs expire, which probes are due, and which verdicts follow.
-/// None of it is replicated, so a new leader starts every period again. Checks are identified by version.
+/// A new leader continues the periods in its ``CheckHistory``. Checks are identified by version.
 package struct CheckScheduler {
     /// The extra time that clients get to reach a new leader.
     package static let grace = Instant.TimeAmount.seconds(2)
@@ -21,7 +21,9 @@ package struct CheckScheduler {
         let check: HealthCheck
         /// When the TTL expires, or the next probe is due.
         var due: Instant
-        var criticalSince: Instant?
+        /// When the TTL or the deregistration period began.
+        var start: Instant
+        var removal: Instant?
         /// The number of probes in a row that were better (positive) or worse (negative) than the status.
         var streak = 0
         var machine: [String] = []
@@ -31,6 +33,7 @@ package struct CheckScheduler {
         var isRemovalDue: Bool = false
 
         var interval: Instant.TimeAmount { .milliseconds(Int(check.definition.interval)) }
+        var hasPeriod: Bool { check.status == .critical ? removal != nil : !check.definition.isActive }
     }
 
     /// The probes that wait and that run. Critical checks have their own lane, so that hung targets can't
@@ -48,6 +51,10 @@ package struct CheckScheduler {
     private var lanes = [Lane(), Lane()]
     private var verdicts: [UInt64: CheckVerdict] = [:]
     private let probesPerLane: Int
+    /// The checks whose periods have begun since the last report.
+    private var unreported: [UInt64] = []
+    /// The rest of the current round, which lists every check for the voters that have missed a report.
+    private var round: ArraySlice<UInt64> = []
 
     package init(maxProbes: Int) { probesPerLane = max(1, maxProbes / 2) }
 
@@ -66,7 +73,7 @@ package struct CheckScheduler {
     /// Follows the current checks of an instance. `isInherited` means that they predate this scheduler.
     package mutating func track(
         _ checks: [HealthCheck], of instance: InstanceKey, hostAddress: String = "", at now: Instant,
-        isInherited: Bool = false
+        isInherited: Bool = false, history: CheckHistory? = nil
     ) {
         let old = (versions[instance] ?? []).compactMap { entries[$0] }
         let checks = checks.filter { $0.definition.kind != .manual }
@@ -76,8 +83,15 @@ package struct CheckScheduler {
         versions[instance] = checks.isEmpty ? nil : checks.map(\.version)
         for check in checks where entries[check.version] == nil {
             let previous = old.first { $0.check.id == check.id && $0.check.definition == check.definition }
-            let start = now + (isInherited ? Self.delay(ofInherited: check) : .zero)
-            var entry = Entry(instance: instance, check: check, due: previous?.due ?? start)
+            let start = now + (isInherited ? Self.delay(ofInherited: check, at: now) : .zero)
+            let known: Instant? = history?.start(of: check.version)
+            func end(after period: Instant.TimeAmount) -> Instant {
+                guard let known, let history else { return start + period }
+                // Clients get time to reach this leader, but a series of leaders must not add it up.
+                return max(known + period, min(now, known + period + history.maxGap) + Self.grace)
+            }
+            var entry = Entry(
+                instance: instance, check: check, due: previous?.due ?? start, start: known ?? now)
             // Failures keep counting after the warning that they have caused.
             if let previous,
                 previous.check.status == check.status || previous.hasFailed && check.status == .warning
@@ -91,8 +105,11 @@ package struct CheckScheduler {
             {
                 entry.machine = [instance.node, hostAddress].filter { !$0.isEmpty }
             }
-            if !check.definition.isActive { entry.due = start + entry.interval }
-            if check.status == .critical { entry.criticalSince = start }
+            if !check.definition.isActive { entry.due = end(after: entry.interval) }
+            if check.status == .critical, check.definition.deregisterAfter > 0 {
+                entry.removal = end(after: .milliseconds(Int(check.definition.deregisterAfter)))
+            }
+            if entry.hasPeriod { unreported.append(check.version) }
             insert(entry)
         }
         expiries.dropStale(entries)
@@ -100,10 +117,12 @@ package struct CheckScheduler {
         for index in lanes.indices { lanes[index].waiting.dropStale(entries) }
     }
 
-    /// Spreads the first probes, so that a new leader does not send them all at once.
-    private static func delay(ofInherited check: HealthCheck) -> Instant.TimeAmount {
+    /// Spreads the first probes, so that a new leader does not send them all at once. The order varies,
+    /// or a series of short terms would never reach the last ones.
+    private static func delay(ofInherited check: HealthCheck, at now: Instant) -> Instant.TimeAmount {
         guard check.definition.isActive else { return grace }
-        return .milliseconds(Int(check.version &* 7_919 % UInt64(min(check.definition.interval, 10_000))))
+        let offset: UInt64 = check.version &* 7_919 &+ UInt64(clamping: (now - .zero).milliseconds)
+        return .milliseconds(Int(offset % UInt64(min(check.definition.interval, 10_000))))
     }
 
     private mutating func insert(_ entry: Entry) {
@@ -114,17 +133,40 @@ package struct CheckScheduler {
         } else if entry.check.status != .critical {
             expiries.insert(version, at: entry.due)
         }
-        if let since = entry.criticalSince, definition.deregisterAfter > 0 {
-            removals.insert(version, at: since + .milliseconds(Int(definition.deregisterAfter)))
-        }
+        if let removal = entry.removal { removals.insert(version, at: removal) }
     }
 
     /// Restarts a TTL, and withdraws an expiry that has not been taken yet.
-    package mutating func recordHeartbeat(_ version: UInt64, at now: Instant) {
-        guard let entry = entries[version], !entry.check.definition.isActive, entry.check.status != .critical
+    package mutating func recordHeartbeat(_ version: UInt64, at time: Instant) {
+        guard let entry = entries[version], !entry.check.definition.isActive, entry.check.status != .critical,
+            time > entry.start
         else { return }
-        entries[version]?.due = now + entry.interval
-        if verdicts.removeValue(forKey: version) != nil { expiries.insert(version, at: now + entry.interval) }
+        let due: Instant = max(entry.due, time + entry.interval)
+        entries[version]?.start = time
+        entries[version]?.due = due
+        unreported.append(version)
+        if verdicts.removeValue(forKey: version) != nil { expiries.insert(version, at: due) }
+    }
+
+    package var hasUnreported: Bool { !unreported.isEmpty }
+    package var isInRound: Bool { !round.isEmpty }
+
+    package mutating func beginRound() { round = entries.filter(\.value.hasPeriod).keys.sorted()[...] }
+
+    /// Returns the next report without its term and number. `continuesRound` adds a part of the round.
+    package mutating func takeReport(continuesRound: Bool, at now: Instant) -> CheckReport {
+        var listed: [UInt64] = unreported.suffix(CheckReport.maxAges)
+        unreported.removeLast(listed.count)
+        var report: CheckReport = CheckReport()
+        if continuesRound {
+            listed += round.prefix(CheckReport.maxAges)
+            round = round.dropFirst(CheckReport.maxAges)
+            report.endsRound = round.isEmpty
+        }
+        report.ages = listed.compactMap { version in
+            entries[version].map { CheckReport.Age(of: version, since: $0.start, at: now) }
+        }
+        return report
     }
 
     /// Ends a round of probes, in which `node` was asked last.

@@ -81,9 +81,6 @@ extension Node {
         probeMessages.append((message, sender))
     }
 
-    /// Mutating only because a nonmutating call would copy the node.
-    package mutating func hasProbeMessages() -> Bool { !probeMessages.isEmpty }
-
     package mutating func takeProbeMessages() -> [(message: ProbeMessage, sender: NodeID)] {
         Swift.exchange(&probeMessages, with: [])
     }

@@ -10,7 +10,7 @@ import Store
 /// Runs the health checks while this replica leads, and commits changes of status.
 ///
 /// A leader that is cut off or paused sees healthy instances fail. So it confirms its quorum before it
-/// proposes verdicts, and starts all periods again after any doubt.
+/// proposes verdicts, and starts all periods again after any doubt. An ordinary leader change is none.
 package final class HealthMonitor: LoopComponent {
     /// Timers fire in batches, at least this far apart.
     private static let resolution = Instant.TimeAmount.milliseconds(50)
@@ -20,6 +20,8 @@ package final class HealthMonitor: LoopComponent {
     private static let batchSize = 256
     /// How soon after a change of the registry the commit index is written to disk.
     private static let persistDelay: Instant.TimeAmount = .seconds(1)
+    /// How often the other voters get all checks, and not only the changes.
+    private static let roundInterval: Instant.TimeAmount = .seconds(10)
 
     private enum Phase {
         case following
@@ -36,6 +38,10 @@ package final class HealthMonitor: LoopComponent {
     let probes: ProbeDispatcher
     private var phase = Phase.following
     private var checks = CheckScheduler(maxProbes: 0)
+    private var history: CheckHistory
+    private var lastSequence: UInt64 = 0
+    private var nextReport: Instant = .zero
+    private var nextRound: Instant = .zero
     /// Counts restarts, so that late results of earlier work are ignored.
     private var epoch: UInt64 = 0
     private var isCommitting = false
@@ -53,16 +59,18 @@ package final class HealthMonitor: LoopComponent {
         (environment, self.core, self.submitter) = (core.environment, core, submitter)
         self.metrics = metrics
         self.doctor = doctor
+        history = CheckHistory(maxGap: core.configuration.electionTimeout * 4 + Self.maxSleep * 2)
         self.probes.onResult = { [weak self] in self?.finishProbe($0, $1, by: $2) }
         restart()
     }
 
     package func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in
-            core.node.hasProbeMessages() ? .zero : isActive ? min(deadline, nextPersist) : nextPersist
+            core.node.hasCheckMessages() ? .zero : isActive ? min(deadline, nextPersist) : nextPersist
         }
         scheduler.on(.timers) { [self] in
-            if core.node.hasProbeMessages() { probes.receiveMessages() }
+            if history.expiry <= now { history.clear() }
+            if core.node.hasCheckMessages() { receiveMessages() }
             if isActive { takeTurn() }
             if nextPersist <= now { persistCommit() }
         }
@@ -75,8 +83,14 @@ package final class HealthMonitor: LoopComponent {
         core.node.persistCommit()
     }
 
-    /// Forgets all measurements. Called when the role changes or a snapshot replaces the state.
-    func restart() {
+    /// Loads the checks again. Called when the role changes or a snapshot replaces the state. `isInDoubt`
+    /// means that heartbeats may have failed for a while, so that all periods start again.
+    func restart(isInDoubt: Bool = false) {
+        if isInDoubt { history.clear() }
+        history.recordHeartbeats(core.node.takeCheckHeartbeats(), at: now)
+        // The gap makes the other voters forget as much as this node.
+        lastSequence += 1
+        nextReport = .zero
         epoch += 1
         isActive = core.isLeader
         phase = isActive ? .loading(after: nil) : .following
@@ -99,7 +113,8 @@ package final class HealthMonitor: LoopComponent {
     private func track(_ instance: ServiceInstance, isInherited: Bool) {
         let address: String = instance.nodeAddress.isEmpty ? instance.address : instance.nodeAddress
         checks.track(
-            instance.checks, of: instance.key, hostAddress: address, at: now, isInherited: isInherited)
+            instance.checks, of: instance.key, hostAddress: address, at: now, isInherited: isInherited,
+            history: history)
     }
 
     private func finishProbe(_ version: UInt64, _ result: ProbeResult, by node: NodeID?) {
@@ -114,22 +129,24 @@ package final class HealthMonitor: LoopComponent {
 
     private var deadline: Instant {
         if case .loading = phase { return hasCaughtUp ? .zero : .never }
-        let due = checks.hasVerdicts && !isCommitting ? .zero : checks.deadline
-        return min(max(due, nextTick), lastTurn + Self.maxSleep)
+        let due = checks.hasVerdicts && !isCommitting || checks.hasUnreported ? .zero : checks.deadline
+        return min(max(min(due, nextReport), nextTick), lastTurn + Self.maxSleep)
     }
 
     private func takeTurn() {
-        if now - lastTurn > Self.maxGap { restart() }
+        if now - lastTurn > Self.maxGap { restart(isInDoubt: true) }
         lastTurn = now
         if case .loading(let cursor) = phase { return load(after: cursor) }
         recordHeartbeats()
-        guard !checks.isEmpty, !environment.isStopping else {
+        guard !checks.isEmpty else {
             restart()
             if isActive { (phase, isActive) = (.leading, false) }
             return
         }
+        sendReports()
         guard nextTick <= now else { return }
         nextTick = now + Self.resolution
+        guard !environment.isStopping else { return probes.cancelAll() }
         probes.expire()
         probes.start(checks.advance(to: now))
         doctor.healthChecks = HealthCheckStats(
@@ -148,13 +165,53 @@ package final class HealthMonitor: LoopComponent {
         for version in core.node.takeCheckHeartbeats() { checks.recordHeartbeat(version, at: now) }
     }
 
+    /// Heartbeats are passed on in the turn of their arrival. Other reports show that there is no outage.
+    private func sendReports() {
+        while checks.hasUnreported || nextReport <= now {
+            let isDue: Bool = nextReport <= now
+            if isDue { nextReport = now + Self.maxSleep }
+            if isDue, nextRound <= now, !checks.isInRound {
+                nextRound = now + Self.roundInterval
+                checks.beginRound()
+            }
+            var report: CheckReport = checks.takeReport(continuesRound: isDue && checks.isInRound, at: now)
+            lastSequence += 1
+            report.term = core.raft.term
+            report.sequence = lastSequence
+            history.record(report, at: now)
+            core.node.sendCheckReport(report, at: now, wall: logTime)
+        }
+    }
+
+    private func receiveMessages() {
+        probes.receiveMessages()
+        for report in core.node.takeCheckReports() {
+            guard report.sequence > 0 else {
+                for age in report.ages { checks.recordHeartbeat(age.version, at: age.start(at: now)) }
+                nextRound = .zero
+                continue
+            }
+            guard let known = history.record(report, at: now) else { continue }
+            for offset in stride(from: 0, through: known.count, by: CheckReport.maxAges) {
+                var reply: CheckReport = CheckReport()
+                reply.term = report.term
+                reply.ages = Array(known.dropFirst(offset).prefix(CheckReport.maxAges))
+                core.node.sendCheckReport(reply, at: now, wall: logTime)
+            }
+        }
+    }
+
     private func confirmQuorum() {
         isCommitting = true
         let (term, deadline) = (core.raft.term, now + Self.maxGap)
         let token = core.pending.insert(
             .continuation { [weak self, epoch] failure in
                 guard let self, epoch == self.epoch else { return }
-                if failure == nil, now < deadline { commitVerdicts(in: term) } else { restart() }
+                if failure == nil, now < deadline {
+                    commitVerdicts(in: term)
+                } else {
+                    restart(isInDoubt: true)
+                }
             })
         core.requestReadIndex(token: token, deadline: deadline)
     }
@@ -162,6 +219,7 @@ package final class HealthMonitor: LoopComponent {
     private func commitVerdicts(in term: Term) {
         recordHeartbeats()
         let verdicts = checks.takeVerdicts(limit: Self.batchSize)
+        sendReports()
         isCommitting = !verdicts.isEmpty
         guard isCommitting else { return }
         let action = RecordVerdicts { ($0.term, $0.verdicts) = (term, verdicts) }

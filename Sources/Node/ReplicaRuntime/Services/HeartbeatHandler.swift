@@ -1,4 +1,5 @@
 package import API
+import Consensus
 import NodeCore
 package import Primitives
 import Replication
@@ -77,24 +78,30 @@ package final class HeartbeatHandler: LoopComponent {
 
     private func sendBatch() {
         let heartbeats = batch
+        let term: Term? = core.raft.leader == nil ? nil : core.raft.term
         core.node.sendCheckHeartbeats(repeats + heartbeats.map(\.version), at: now, wall: logTime)
         (batch, repeats, nextBatch) = ([], [], now + Self.batchInterval)
         // Each has its own deadline, but the reads of one turn share a round.
         for heartbeat in heartbeats {
             let token = core.pending.insert(
-                .continuation { [weak self, now] in self?.finish(heartbeat, sentAt: now, failure: $0) })
+                .continuation { [weak self, now] in
+                    self?.finish(heartbeat, sentAt: now, in: term, failure: $0)
+                })
             core.requestReadIndex(token: token, deadline: heartbeat.deadline)
         }
     }
 
-    private func finish(_ heartbeat: Heartbeat, sentAt: Instant, failure: ProblemCode?) {
+    private func finish(_ heartbeat: Heartbeat, sentAt: Instant, in term: Term?, failure: ProblemCode?) {
         pendingCount -= 1
         if let failure { return heartbeat.completion(.failed(failure)) }
         guard let current = repetition(of: heartbeat.action, by: heartbeat.caller) else {
             return heartbeat.completion(.needsWrite)
         }
-        // A slow read may have been retried, because the request that carried the batch was lost.
-        if current.version != heartbeat.version || now - sentAt >= core.node.replica.limits.backOff {
+        // A slow read may have been retried, because the request that carried the batch was lost. Another
+        // leader may have served it.
+        if current.version != heartbeat.version || now - sentAt >= core.node.replica.limits.backOff
+            || term != core.raft.term
+        {
             repeats.append(current.version)
         }
         heartbeat.completion(.confirmed(.done(current.result)))

@@ -165,6 +165,7 @@ enum TraceText {
         case .padding: "padding"
         case .linkFailures(let count): "\(count) link failures"
         case .checkHeartbeats: "check heartbeats"
+        case .checkReport: "check report"
         case .digest(let message): "digest \(message.summary)"
         }
     }
