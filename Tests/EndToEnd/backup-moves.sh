@@ -59,6 +59,8 @@ check "and is valid" is_valid "$WORK/again"
 
 sleep 5
 check "a member's files stay while it is down" has_files '*.n3.parley'
+parley ns set orders --replicas 3 >/dev/null
+parley ns set small --replicas 1 >/dev/null
 parley members remove n3 >/dev/null
 check "they expire after its removal" within 60 lacks_files '*.n3.*'
 parley ns delete small --confirm small >/dev/null

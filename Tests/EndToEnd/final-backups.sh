@@ -58,7 +58,7 @@ check "a metric counts it" within 10 has_failures 1
 check "the doctor reports it" grep -q 'could not copy the last writes' <(curl -s -m 10 "$(url 2)/doctor")
 check "the directory is kept" has_directories 3
 end KILL 2
-parley ns delete crashed --confirm crashed
+check "a deletion is pending while the only replica is down" exits_with 5 parley ns delete crashed --confirm crashed --timeout 2s
 start_host
 check "a restart deletes only the directory that is backed up" within 30 has_directories 2
 same "a namespace that was deleted while its node was down is backed up" 10 "$(keys crashed)"
@@ -67,6 +67,7 @@ check "the other one is deleted when the destination is back" within 30 has_dire
 same "with its writes backed up" 10 "$(keys blocked)"
 
 write drained later
+parley ns set drained --replicas 1
 parley members remove n2
 end TERM 2
 same "the writes before a crash and before a member's removal are backed up" 20 "$(keys drained)"

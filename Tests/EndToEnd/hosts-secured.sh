@@ -45,5 +45,6 @@ same "it then relays writes and reads" 13 "$(count)"
 parley members drain n4 --cancel >/dev/null
 parley ns create single --nodes n3 >/dev/null
 parley put --ns single k kept >/dev/null
+parley ns set single --replicas 1 >/dev/null
 check "a removal first drains a node that has an only replica" parley members remove n3
 same "so its keys survive" kept "$(parley get --ns single k)"

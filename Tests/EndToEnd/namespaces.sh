@@ -128,6 +128,8 @@ check "a namespace grows" within 30 is_placed solo n2,n3,n5
 end KILL 5
 within 20 finds 1 namespace_degraded
 same "a node can't be removed while another replica of its namespace is down" unsafe_membership "$(code -X DELETE "$(url 1)/members/n4")"
+same "nor while a namespace is pinned to it" unsafe_membership "$(code -X DELETE "$(url 1)/members/n5")"
+parley ns set a --replicas 3 >/dev/null
 parley members remove n5 >/dev/null
 check "removing a dead node rebuilds its replicas elsewhere" within 30 is_placed solo n1,n2,n3
 check "all of them" within 30 is_placed a n1,n2,n4

@@ -30,7 +30,7 @@ check "the removal names the recovery" grep -q 'parley ns recover carts' <(parle
 check "without a confirmation nothing happens" exits_with 2 parley ns recover carts >"$WORK/plan"
 check "but the loss is stated" grep -q 'carts.1: continues from the replica on n1.*only n2, n3 are lost' "$WORK/plan"
 check "a namespace without a survivor is told to restore" grep -q 'parley ns restore lone' <(parley ns recover lone 2>&1)
-parley ns delete lone --confirm lone >/dev/null
+check "its deletion stays pending" exits_with 5 parley ns delete lone --confirm lone --timeout 2s
 check "the recovery succeeds" parley ns recover carts --confirm carts
 same "the keys are there" 20 "$(get "$(url 1)/ns/carts/kv?count" | jq .count)"
 check "revisions do not repeat" [ "$(get -X PUT "$(url 1)/ns/carts/kv/k1" -d new | jq .revision)" -gt $((revision + 1000)) ]

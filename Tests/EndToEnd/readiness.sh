@@ -44,7 +44,7 @@ rm -r "$WORK/n3/groups/$group"-*
 head -c 1000000 /dev/zero >"$WORK/value"
 parley put backlog v >/dev/null
 many 10 "$(url 1)/kv/backlog" -X PUT --data-binary "@$WORK/value"
-parley ns delete cache --confirm cache >/dev/null
+same "a deletion is pending while the only replica is down" 504 "$(status -X DELETE "$(url 1)/ns/cache?confirm=cache&timeout=1s")"
 parley ns create cache --nodes n1 >/dev/null
 get -m 30 -X POST "$(url 1)/ns/cache/locks/deploy/acquire?ttl=5m&timeout=20s" >/dev/null
 start 3

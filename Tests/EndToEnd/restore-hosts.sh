@@ -30,7 +30,7 @@ for i in 2 3; do end KILL $i; done
 start_hosts 4
 check "the plan of a recovery names newer backups" within 30 says 'backups of small are newer' parley ns recover small --dry-run
 check "and it keeps their writes" says 'recovered: 5 keys' parley ns recover small --confirm small
-parley ns delete small --confirm small >/dev/null
+check "the old majority keeps a deletion pending" exits_with 5 parley ns delete small --confirm small --timeout 2s
 
 start_hosts 2 3
 head -c 1000000 /dev/urandom >"$WORK/value"

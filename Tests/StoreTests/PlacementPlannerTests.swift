@@ -76,6 +76,8 @@ import Testing
         let spare = try #require((1...6).map { "n\($0)" }.first { !nodes.contains($0) })
         let dead = try #require(catalogue["ns0"]?.replicas.first { $0.nodeName == nodes[0] })
         catalogue.move("ns0", to: [nodes[0], nodes[1], spare])
+        #expect(
+            catalogue.run(PutNamespace { ($0.name, $0.isUpdate, $0.replicaCount) = ("ns0", true, 3) }) == nil)
         silence[dead.node] = .seconds(3_600)
         _ = plan()
         #expect(!catalogue.nodes("ns0").contains(nodes[0]))

@@ -38,6 +38,42 @@ import Testing
         #expect(store.keyspace.quotas.first?.used == 0)
     }
 
+    @Test func `shards divide a quota, unless its prefix lies in one of them`() throws {
+        var store = store(("a", 400), ("b/", 400))
+        #expect(store.keyspace.hasUndividedQuotas)
+        _ = store.apply(
+            .act(SetQuotaShares { $0.shares = QuotaShares(Sharding { ($0.count, $0.depth) = (4, 1) }) }))
+        store.keyspace = try store.keyspace.restored()
+        #expect(!store.keyspace.hasUndividedQuotas)
+        #expect(store.apply(put("a", 100)).denial == .overQuotaShare(prefix: "a", maximum: 400))
+        #expect(store.apply(put("a", 400)).denial == .overQuota(prefix: "a", maximum: 400, used: 0))
+        #expect(store.apply(put("a", 99)).denial == nil && store.apply(put("b/", 398)).denial == nil)
+    }
+
+    @Test func `a refused write gets room from the other shards`() {
+        var (root, shards) = (Catalogue(nodes: 1), [store(("a", 400)), store(("a", 400))])
+        _ = root.run(PutNamespace { ($0.name, $0.sharding) = ("s", Sharding { $0.count = 2 }) })
+        let entries = root.store.keyspace.shards(of: "s")
+        func exchangeUsage() {
+            let reports = zip(shards, entries).map {
+                QuotaReport($0.keyspace.quotas, of: $1, at: $0.keyspace.lastTime, after: nil)
+            }
+            _ = root.run(ReportQuotaUsage { $0.reports = reports })
+            let totals = QuotaTotals(of: "s", in: root.store.keyspace)
+            for index in shards.indices {
+                let shares = QuotaShares(entries[index].sharding, report: reports[index], totals: totals)
+                _ = shards[index].apply(.act(SetQuotaShares { $0.shares = shares }))
+            }
+        }
+        exchangeUsage()
+        #expect(shards[0].apply(put("a", 299)).denial == .overQuotaShare(prefix: "a", maximum: 400))
+        exchangeUsage()
+        #expect(shards[0].apply(put("a", 299)).denial == nil)
+        #expect(shards[1].apply(put("a", 100)).denial == .overQuota(prefix: "a", maximum: 400, used: 300))
+        _ = root.run(DeleteNamespace { $0.name = "s" })
+        #expect(root.store.keyspace.quotaReport(of: entries[0]) == nil)
+    }
+
     @Test func `preconditions are checked before quotas`() {
         var store = store(("a", 5))
         #expect(store.apply(put("a", 4)).denial == nil)

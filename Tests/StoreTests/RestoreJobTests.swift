@@ -205,6 +205,22 @@ import Testing
         #expect(try job().state == .done)
     }
 
+    @Test mutating func `a restore onto other nodes ends the pin, and says so`() throws {
+        try recover(on: "n3")
+        try load()
+        try install(unreachable: [4, 5])
+        #expect(catalogue.nodes("orders") == ["n1", "n2", "n3"] && catalogue["orders"]?.isPinned == false)
+        #expect(try job().warnings.count { $0.contains("no longer pinned") } == 1)
+    }
+
+    @Test mutating func `a deleted namespace may serve until a majority has closed or was removed`() throws {
+        #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
+        let record = try #require(keyspace.deletedLocks().first)
+        _ = catalogue.run(ReportDeletedLocks(LockDelay(), hasData: false, for: record, from: NodeID(3)))
+        #expect(keyspace.nodesServing(deleted: "orders") == ["n4", "n5"])
+        #expect(catalogue.remove("n4") == nil && keyspace.nodesServing(deleted: "orders").isEmpty)
+    }
+
     @Test mutating func `the reports of a replaced or cancelled job change nothing`() throws {
         _ = catalogue.run(action("orders"))
         try load()

@@ -23,6 +23,7 @@ package final class NamespaceComponents {
     private let controller: PlacementController
     private let reporter: NodeReporter
     private let sizeLimits: SizeLimitController
+    private let quotas: QuotaController
     private let monitor: NamespaceMonitor
     private let restores: RestoreComponents
 
@@ -38,6 +39,7 @@ package final class NamespaceComponents {
         reporter = NodeReporter(root: root, host: host)
         ports = PortHost(root: root, host: host)
         sizeLimits = SizeLimitController(root: root, host: host)
+        quotas = QuotaController(root: root, host: host)
         monitor = NamespaceMonitor(
             root: root, host: host, relay: relay, ports: ports.monitor, sizeLimits: sizeLimits)
         let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: replica.network)
@@ -105,6 +107,7 @@ package final class NamespaceComponents {
         controller.advance()
         reporter.advance()
         sizeLimits.advance()
+        quotas.advance()
         ports.advance()
         router.retryParked()
         host.loops.flush()

@@ -5,8 +5,10 @@ import ReplicaRuntime
 import Store
 
 /// On a namespace's leader, passes the desired replicas from the catalogue to the group, and reports to the
-/// catalogue when the group has adopted them.
+/// catalogue when the group has adopted them. A shard with quotas also gets the number of shards.
 final class PlacementFollower: LoopComponent {
+    private static let retryInterval: Instant.TimeAmount = .seconds(1)
+
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
@@ -14,6 +16,7 @@ final class PlacementFollower: LoopComponent {
     /// The namespace's entry in this node's copy of the catalogue.
     var namespace: Namespace
     private var reconciler = ReplicaSetReconciler()
+    private var nextDivision: Instant = .zero
 
     init(services: RequestServices, root: RootLink, namespace: Namespace) {
         (environment, core, submitter) = (services.environment, services.core, services.submitter)
@@ -27,6 +30,18 @@ final class PlacementFollower: LoopComponent {
         scheduler.on(.timers) { [self] in
             if let step = reconciler.takeStep(for: namespace, &core.node, at: now) { perform(step) }
         }
+        guard namespace.sharding.count > 1 else { return }
+        scheduler.addDeadline { [self] in mustDivideQuotas ? nextDivision : .never }
+        scheduler.on(.timers) { [self] in if mustDivideQuotas, nextDivision <= now { divideQuotas() } }
+    }
+
+    private var mustDivideQuotas: Bool { core.isLeader && core.keyspace.hasUndividedQuotas }
+
+    /// The first quota is divided at once, so that the writes which follow it can't take it whole.
+    private func divideQuotas() {
+        nextDivision = now + Self.retryInterval
+        let action: SetQuotaShares = SetQuotaShares { $0.shares = QuotaShares(namespace.sharding) }
+        submitter.submitInternal(.act(AnyAction(action)))
     }
 
     private func perform(_ step: ReplicaSetReconciler.Step) {

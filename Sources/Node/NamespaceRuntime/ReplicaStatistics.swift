@@ -24,6 +24,8 @@ package struct ReplicaStatistics: Sendable {
     package var mayLimitSize: Bool = false
     package var abstains: Bool = true
     package var sizeLimit: SizeLimit = SizeLimit()
+    /// Set only on the leader of a shard that has quotas, or had some.
+    package var quotas: (all: [Quota], shares: QuotaShares)?
     package var rejectedGrowth: (bytes: Int, time: WallTime)?
     package var backupLag: Instant.TimeAmount = .zero
     package var hasFailedBackup: Bool = false
@@ -60,6 +62,9 @@ package struct ReplicaStatistics: Sendable {
         mayLimitSize = core.isReady
         abstains = core.raft.abstains
         sizeLimit = core.keyspace.sizeLimit
+        if core.isReady, replica.namespace.sharding.count > 1, let shares = core.keyspace.quotaShares {
+            quotas = (core.keyspace.quotasWithUsage, shares)
+        }
         rejectedGrowth = core.keyspace.rejectedGrowth
         backupLag = replica.backups.lag?.age ?? .zero
         hasFailedBackup = replica.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false

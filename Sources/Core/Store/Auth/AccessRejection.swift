@@ -32,6 +32,8 @@ public enum AccessRejection: Error, Sendable, Equatable {
     case unsupportedByCluster
     /// The write would exceed the storage quota of this prefix.
     case overQuota(prefix: String, maximum: Int, used: Int)
+    /// The write fits the quota of this prefix, but not yet its shard's share.
+    case overQuotaShare(prefix: String, maximum: Int)
     /// The caller's credentials must expire, so it may not set this password.
     case passwordNotAllowed
 }
@@ -44,7 +46,7 @@ extension AccessRejection: BinaryCodable {
         case .alreadyBootstrapped, .notBootstrapped, .roleInUse, .builtInRole, .lastAdministrator,
             .unsupportedByCluster:
             .conflict
-        case .tooMany, .overQuota: .full
+        case .tooMany, .overQuota, .overQuotaShare: .full
         case .identity(let reason, _):
             reason == .issuerNotFound || reason == .bindingNotFound ? .notFound : .conflict
         }
@@ -68,6 +70,7 @@ extension AccessRejection: BinaryCodable {
         case .unsupportedByCluster: writer.byte(12)
         case .passwordNotAllowed: writer.byte(20)
         case .overQuota(let prefix, let maximum, let used): writer.tagged(13, prefix, maximum, used)
+        case .overQuotaShare(let prefix, let maximum): writer.tagged(195, prefix, maximum)
         }
     }
 
@@ -89,6 +92,7 @@ extension AccessRejection: BinaryCodable {
         case 12: self = .unsupportedByCluster
         case 13:
             self = .overQuota(prefix: try reader.next(), maximum: try reader.next(), used: try reader.next())
+        case 195: self = .overQuotaShare(prefix: try reader.next(), maximum: try reader.next())
         case 20: self = .passwordNotAllowed
         case 30: self = .identity(try reader.next(), name: try reader.next())
         default: throw .malformed

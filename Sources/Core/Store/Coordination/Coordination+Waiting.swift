@@ -24,7 +24,8 @@ extension Outcome {
     private var isOverQuota: Bool {
         guard case .rejected(.coordination(let rejection)) = self else { return false }
         switch rejection {
-        case .access(.overQuota), .namespace(.overLimit), .namespace(.noCapacity): return true
+        case .access(.overQuota), .access(.overQuotaShare), .namespace(.overLimit), .namespace(.noCapacity):
+            return true
         default: return false
         }
     }

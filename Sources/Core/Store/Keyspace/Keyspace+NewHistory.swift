@@ -60,6 +60,8 @@ extension Keyspace {
         // The restored catalogue sets the limit again.
         sizeLimit = SizeLimit()
         coordination.remove(RowKey(.sizeLimit))
+        coordination.remove(RowKey(.quotaShares))
+        divideQuotas()
         if isPlanted(.newClusterKeepsMembers) { return }
         clearMembers()
     }
@@ -82,7 +84,8 @@ extension Keyspace {
         revision = Revision(next(revision.rawValue))
         compactRevision = revision
         resetCompactedDeletions()
-        coordination.lastNumber = next(coordination.lastNumber)
+        coordination.lastNumber = next(coordination.lastToken)
+        coordination.removeTokenSeed()
         advanceRegistryIndexes()
     }
 

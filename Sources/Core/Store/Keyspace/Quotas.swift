@@ -12,6 +12,10 @@ public struct Quota: Sendable, Equatable {
     /// The current usage in bytes. It is computed from the keys and not stored.
     public internal(set) var used = 0
     fileprivate var start: [UInt8] = []
+    /// Set only in a shard.
+    var share: Share?
+    /// It is not stored, and affects no result.
+    var refusal: Refusal?
 
     /// Creates an empty quota.
     public init() {}
@@ -70,6 +74,7 @@ package struct PutQuota: AccessAction, AuthorizedAction {
             state.quotas.insert(new, at: next ?? state.quotas.count)
         }
         state.coordination.set(RowKey(.quota, quota.prefix), quota)
+        state.divideQuotas()
         return AccessChange { ($0.name, $0.isNew) = (quota.prefix, index == nil) }
     }
 }
@@ -119,6 +124,7 @@ extension Keyspace {
         }
         quotas = found
         for index in quotas.indices { quotas[index].used = bytes(under: quotas[index].prefix) }
+        divideQuotas()
         return isValid
     }
 
@@ -145,15 +151,22 @@ extension Keyspace {
     private struct Growth {
         var added: [Int]
         var total: Int = 0
+    }
 
-        /// Returns the rejection if a quota would be exceeded. Writes that do not increase the usage are
-        /// always allowed.
-        func rejection(_ quotas: [Quota]) -> Rejection? {
-            for (quota, added) in zip(quotas, added) where added > 0 && quota.used + added > quota.maxBytes {
-                return .access(.overQuota(prefix: quota.prefix, maximum: quota.maxBytes, used: quota.used))
+    /// Returns the rejection if a limit would be exceeded. Writes that do not increase the usage are always
+    /// allowed.
+    private mutating func limitRejection(of growth: Growth) -> Rejection? {
+        for (index, added) in growth.added.enumerated()
+        where added > 0 && quotas[index].used + added > quotas[index].share?.bytes ?? quotas[index].maxBytes {
+            let quota: Quota = quotas[index]
+            let used: Int = quota.used + (quota.share?.otherShards ?? 0)
+            guard used + added <= quota.maxBytes else {
+                return .access(.overQuota(prefix: quota.prefix, maximum: quota.maxBytes, used: used))
             }
-            return nil
+            quotas[index].refusal = Quota.Refusal(bytes: quota.used + added, time: lastTime)
+            return .access(.overQuotaShare(prefix: quota.prefix, maximum: quota.maxBytes))
         }
+        return sizeRejection(adding: growth.total)
     }
 
     /// Adds the growth from giving a key a value of `count` bytes, or from deleting it if `count` is nil.
@@ -188,7 +201,7 @@ extension Keyspace {
             }
         default: return nil
         }
-        return growth.rejection(quotas) ?? sizeRejection(adding: growth.total)
+        return limitRejection(of: growth)
     }
 
     /// Returns the rejection if the steps that a transaction will execute would exceed a quota. Assumes that
@@ -213,7 +226,7 @@ extension Keyspace {
                 growth.total += message.traceparent?.utf8.count ?? 0
             }
         }
-        return growth.rejection(quotas) ?? sizeRejection(adding: growth.total)
+        return limitRejection(of: growth)
     }
 }
 

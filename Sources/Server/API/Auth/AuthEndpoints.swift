@@ -60,6 +60,8 @@ extension RouteEntry {
                 let body = try AuthRequestBody(request, api, ["user", "password", "ttl"])
                 let ttl = try body.ttl(maxHours: 30 * 24) ?? 12 * 3_600_000
                 let user: String = try body.text("user") ?? ""
+                // Authentication reads it, but does not report a wrong type.
+                _ = try body.text("password")
                 return (
                     nil,
                     { secrets throws(Problem) in
@@ -156,11 +158,13 @@ extension RouteEntry {
             }
             let body = try AuthRequestBody(
                 request, api, ["password", "password_hash", "roles", "max_token_ttl"])
-            let lifetime: Int64? = try body.ttl("max_token_ttl", maxHours: maxTokenHours)
-            let removesLifetime: Bool = body.json["max_token_ttl"] == .null
+            let noLimit: [JSONValue?] = [.integer(0), .string("0"), .string("0s")]
+            let lifetime: Int64? =
+                noLimit.contains(body.json["max_token_ttl"])
+                ? 0 : try body.ttl("max_token_ttl", maxHours: maxTokenHours)
             let roles = try body.names("roles")
             let hash = try body.hash(maxMemory: api.settings.limits.passwordHashBytes)
-            let removesPassword = body.json["password"] == .null
+            let removesPassword = body.json["password"] == .bool(false)
             let password = removesPassword ? nil : try body.password()
             guard password == nil && !removesPassword || hash == nil else {
                 throw Problem.invalid("password_hash", "and password are mutually exclusive")
@@ -172,7 +176,7 @@ extension RouteEntry {
                         $0.user = name
                         $0.password = secrets.password ?? hash.map { Redacted(Array($0.text.utf8)) }
                         ($0.roles, $0.removesPassword) = (roles, removesPassword)
-                        $0.maxTokenLifetime = removesLifetime ? 0 : lifetime
+                        $0.maxTokenLifetime = lifetime
                     }
                 }
             )
@@ -404,6 +408,15 @@ extension HTTPAPI {
                 """
             )
         case .unsupportedByCluster: return Problem(.upgradeUnfinished)
+        case .overQuotaShare(let prefix, let maximum):
+            return Problem(
+                .quotaExceeded,
+                """
+                the write would exceed its shard's share of the quota of '\(readable(prefix.utf8))', which \
+                has room for it: retry in a second
+                """
+            )
+            .with("prefix", .text(prefix)).with("max_bytes", .number(UInt64(maximum)))
         case .overQuota(let prefix, let maximum, let used):
             return Problem(
                 .quotaExceeded,

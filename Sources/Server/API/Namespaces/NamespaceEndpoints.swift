@@ -119,7 +119,7 @@ extension RouteEntry {
     }
 
     static func replicaCount(_ value: JSONValue?) throws(Problem) -> Int? {
-        guard let value, value != .null else { return nil }
+        guard let value else { return nil }
         guard case .integer(let count) = value, Namespace.replicaCounts.contains(Int(count)) else {
             throw Problem.invalid("replicas", "must be 1, 3 or 5")
         }
@@ -131,7 +131,7 @@ extension RouteEntry {
         guard Namespace.split(name).shard == nil else {
             throw Problem.invalid("max_bytes", "applies to a whole namespace, not to one shard")
         }
-        guard let bytes = value == .null ? 0 : value.integer.map({ Int($0) }),
+        guard let bytes = value.integer.map({ Int($0) }),
             bytes == 0 || SizeLimit.validBytes.contains(bytes)
         else {
             throw Problem.invalid(
@@ -155,7 +155,7 @@ extension RouteEntry {
 
     static func sharding(_ body: AuthRequestBody, isUpdate: Bool) throws(Problem) -> Sharding? {
         func number(_ name: String, in range: ClosedRange<Int>) throws(Problem) -> Int? {
-            guard let value = body.json[name], value != .null else { return nil }
+            guard let value = body.json[name] else { return nil }
             guard !isUpdate else {
                 throw Problem.invalid(
                     name, "can't be changed: create another namespace, and export and import")
@@ -245,6 +245,14 @@ extension HTTPAPI {
                     + (known.isEmpty
                         ? "start the nodes with --zone" : "they are in \(known.joined(separator: ", "))"))
         case .nodeDraining(let node): Problem.invalid("nodes", "names \(node), which is draining")
+        case .pinned(let name, let node):
+            Problem(
+                .unsafeMembership,
+                """
+                the namespace '\(name)' is pinned to \(node): first name other nodes with parley ns set \
+                \(name) --nodes, or unpin it with --replicas
+                """
+            )
         case .noReplacement(let name, let node):
             Problem(
                 .unsafeMembership,
@@ -282,5 +290,17 @@ extension HTTPAPI {
             ? "wait until GET /ns/\(name) shows that its replicas have moved, or move them to nodes that work"
             : "first move its replicas with parley members drain or PATCH /ns/\(name), or delete it"
                 + "; a move needs a running quorum, so if that is lost for good, first run \(recovery)"
+    }
+}
+
+extension WritePlan {
+    /// The namespace that this write deletes, if any.
+    package var deletedNamespace: String? {
+        // Comparing types is far cheaper than a cast that fails.
+        guard case .act = responseKind, case .operation(let operation) = change,
+            let action = operation.action,
+            type(of: action) == DeleteNamespace.self
+        else { return nil }
+        return (action as? DeleteNamespace)?.name
     }
 }

@@ -44,7 +44,7 @@ package struct ConsulError: Error, Equatable {
         case .denied(let user, let permission, let kind, let name):
             let resource = kind.word + (name.isEmpty ? "" : " \(quoted(name))")
             self.init(403, "Permission denied: user '\(user)' lacks '\(permission.word)' on \(resource)")
-        case .overQuota(let prefix, let maximum, _):
+        case .overQuota(let prefix, let maximum, _), .overQuotaShare(let prefix, let maximum):
             self.init(507, "the keys below '\(prefix)' would exceed their quota of \(maximum) bytes")
         default: self = .unknownToken
         }

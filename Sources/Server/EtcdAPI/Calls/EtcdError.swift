@@ -126,6 +126,8 @@ package struct EtcdError: Error, Sendable, Equatable {
         case .coordination(.leaseNotFound): self = .leaseNotFound
         case .coordination(.lock(.delayedKey(_, let delay))): self.init(.unavailable, delay.explanation())
         case .coordination(.leaseExists): self = .leaseExists
+        case .coordination(.lockedBySession):
+            self.init(.failedPrecondition, "a Consul session has locked the key, so it takes no other lease")
         case .coordination(.full), .coordination(.namespace(.overLimit)): self = .noSpace
         case .coordination(.access(let rejection)): self.init(rejection)
         case .coordination(.member(.notFound)): self = .memberNotFound
@@ -145,7 +147,7 @@ package struct EtcdError: Error, Sendable, Equatable {
         case .userNotFound: self = .userNotFound
         case .roleNotFound: self = .roleNotFound
         case .lastAdministrator: self = .invalidAuthManagement
-        case .overQuota: self = .noSpace
+        case .overQuota, .overQuotaShare: self = .noSpace
         case .tooMany(let maximum): self.init(.resourceExhausted, "the limit of \(maximum) has been reached")
         default: self = .permissionDenied
         }

@@ -58,6 +58,7 @@ struct FleetScenarios {
     }
 
     private func shortenDelays() async throws {
+        try await procedures.unpin("ledger")
         try await cluster.runUntilSuccess([
             "placement", "set", "--repair-after", "3s", "--remove-after", "5s",
         ])
@@ -103,6 +104,9 @@ struct FleetScenarios {
                 try await admin.require("GET /leader").json["term"],
             ]
         }
+        try await procedures.unpin("ledger")
+        try await scheduler.sleep(for: Self.slowTime)
+        try await procedures.awaitHealth()
         try await admin.require("PATCH /placement", #"{"repair_after":"3s"}"#)
         let latency: Instant.TimeAmount = replicas[0].syncLatency
         let before: [JSONValue?] = try await placement()
@@ -151,6 +155,7 @@ struct FleetScenarios {
 
     /// An autoscaler replaces hosts without warning, and reuses some addresses. No dead member may remain.
     private func loseHosts() async throws {
+        try await procedures.unpin("ledger")
         try await cluster.runUntilSuccess(["placement", "set", "--repair-after", "3s"])
         for _ in 0..<min(Self.maxLostHosts, cluster.members.count / 2 + 1) {
             let nodes: [String] = try await admin.require("GET \(Self.path)").json.strings("nodes")

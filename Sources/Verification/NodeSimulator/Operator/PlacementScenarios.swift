@@ -53,7 +53,9 @@ struct PlacementScenarios {
         let machine: Machine = scheduler.pickForPlan(cluster.voters)
         try await create(on: scheduler.pickForPlan([[machine], cluster.voters]))
         try await cluster.stop(machine)
-        try await admin.retry(Self.deletion) { $0.isSuccess || $0.status == 404 }
+        try await admin.retry(Self.deletion) {
+            $0.isSuccess || $0.status == 404 || $0.json["detail"]?.string?.contains("is pending") == true
+        }
         let leader: String? = try await admin.require("GET /leader").json["name"]?.string
         machine.unreachable = Set(cluster.voters.filter { $0.name == leader }.map(\.number))
         try cluster.start(machine)

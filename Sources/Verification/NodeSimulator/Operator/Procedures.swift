@@ -139,9 +139,19 @@ final class Procedures {
         cluster.members += hosts
     }
 
+    /// Lets drains, repairs and removals move a namespace again.
+    func unpin(_ name: String) async throws {
+        let response: Response = try await admin.retry(Request("GET /ns/\(name)"))
+        guard response.json["pinned"]?.bool == true, let count = response.json["replicas"]?.integer else {
+            return
+        }
+        try await admin.require("PATCH /ns/\(name)", #"{"replicas":\#(count)}"#)
+    }
+
     func replaceHost() async throws {
         let old: Machine = cluster.members[cluster.members.count - 1]
         try await addHosts(1)
+        for name in ["orders", "ledger"] { try await unpin(name) }
         try await admin.retry(Request("DELETE /members/\(old.name)")) {
             $0.json["status"]?.string == "committed" || $0.status == 404
         }

@@ -40,7 +40,7 @@ final class NamespaceWorkload: Workload {
             _ = try await probe(scheduler.pick(cluster.members), with: client, after: deletedAt)
             try await scheduler.sleep(upTo: .milliseconds(200))
         }
-        // A node that is cut off serves the old namespace until it learns of the deletion.
+        // A node that is cut off serves stale reads until it learns of the deletion.
         for machine in cluster.members where cluster.reconnectedAt > deletedAt {
             try await admin.retry(Request("GET /ns"), to: machine) {
                 $0.isSuccess || !cluster.members.contains { $0 === machine }
@@ -91,13 +91,14 @@ final class NamespaceWorkload: Workload {
     private func probe(_ machine: Machine, with client: Client, after deletedAt: Instant) async throws
         -> Response
     {
-        let request: Request = scheduler.pick([
-            Request("PUT /ns/scratch/kv/late", "value"),
-            Request("GET /ns/scratch/kv/key?consistency=stale"),
-        ])
+        let isWrite: Bool = scheduler.random.coinFlip()
+        let request: Request =
+            isWrite
+            ? Request("PUT /ns/scratch/kv/late", "value")
+            : Request("GET /ns/scratch/kv/key?consistency=stale")
         let response: Response = try await client.send(request, to: machine)
         try Invariant.deletion.require(
-            !response.isSuccess || cluster.reconnectedAt > deletedAt,
+            !response.isSuccess || !isWrite && cluster.reconnectedAt > deletedAt,
             "\(request) succeeds after the deletion")
         return response
     }

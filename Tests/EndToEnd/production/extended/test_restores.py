@@ -117,7 +117,8 @@ def test_lock_of_a_node_that_missed_the_deletion_is_not_granted_again(cluster, t
     run(cluster, "backup", tmp_path / "file")
     admin.post(acquire)
     cluster.kill(node)
-    run(cluster, "ns", "delete", "lost", "--confirm=lost", "--timeout=20s")
+    with pytest.raises(ChildProcessError, match="is pending"):
+        run(cluster, "ns", "delete", "lost", "--confirm=lost", "--timeout=20s")
     cluster.start_nodes(node)
     restore_from_file(cluster, tmp_path / "file", is_deleted=False)
     with pytest.raises(StatusError, match="lock_held"):

@@ -75,10 +75,16 @@ package struct ChangeMembers: AuthorizedAction {
             try change(&list)
         } catch { throw .coordination(.member(error)) }
         guard list != state.memberList else { return list }
-        if let rejection = state.namespaceRejection(ofMembers: list, unreachable: unreachable) {
+        // A whole list does not say which member replaces which.
+        let successor: ClusterMember? =
+            removesUnlisted || list.lastNumber != state.memberList.lastNumber + 1 ? nil : list.active.last
+        if let rejection = state.namespaceRejection(
+            ofMembers: list, unreachable: unreachable, hasSuccessor: successor != nil)
+        {
             throw .namespace(rejection)
         }
         state.replaceMembers(by: &list, expiring: displacedHosts(in: state.memberList))
+        if let successor { state.passPins(to: successor) }
         state.repairNamespaces(unreachable: unreachable)
         return list
     }

@@ -71,7 +71,7 @@ package struct Namespace: FieldCodable, Equatable {
     package var continuesCounters = false
     package var createdAt = WallTime(milliseconds: 0)
     package var sharding = Sharding()
-    /// Whether the operator has chosen the nodes. The replicas then move only for a repair or a drain.
+    /// Whether the operator has chosen the nodes. A replica then moves only to its node's replacement.
     package var isPinned = false
     /// The reason for the latest change of the desired replicas.
     package var moveReason = MoveReason.request
@@ -211,6 +211,7 @@ extension Keyspace {
     mutating func remove(_ namespace: Namespace) {
         let key: RowKey = RowKey(.namespace, namespace.name)
         coordination.remove(key)
+        coordination.remove(RowKey(.quotaReport, namespace.name))
         coordination.notifications.append(.changed(key))
     }
 

@@ -8,7 +8,7 @@ enum NamespaceActions {
         ChangePlacement.self, DrainNode.self, ReportNode.self, MoveReplica.self, ReportCapacity.self,
         SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self, InheritLocks.self,
         DelayLocks.self, ReportDeletedLocks.self, ChangeFleetSettings.self, ExpireHosts.self,
-        ReadmitHost.self,
+        ReadmitHost.self, ReportQuotaUsage.self, SetQuotaShares.self,
     ]
 }
 
@@ -275,6 +275,8 @@ package struct SetReplicas: NamespaceAction {
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> ClusterMembers {
         guard list.version > state.memberList.version else { return state.memberList }
         if let countersFrom, state.memberList.version == 0 {
+            // No token has used the seed yet, and it would make the same clock look wrong.
+            state.coordination.removeTokenSeed()
             state.advanceCounters(byClock: countersFrom.milliseconds, entropy: request.low)
         }
         if let shard { state.coordination.set(RowKey(.shardIndex), shard) }

@@ -36,13 +36,15 @@ public enum NamespaceRejection: Error, Sendable, Equatable {
     case restoreConflict(String)
     /// No node that could lead is in the zone. They are in these.
     case unknownZone(String, known: [String])
+    /// This namespace is pinned to `node`, which would be drained or removed.
+    case pinned(String, node: String)
 }
 
 extension NamespaceRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
         case .notFound, .unknownNode, .noRestore: .notFound
-        case .needsConfirmation, .restoreConflict, .unknownZone: .conflict
+        case .needsConfirmation, .restoreConflict, .unknownZone, .pinned: .conflict
         case .exists, .notReady, .tooFewNodes, .needsNodes, .nodeDraining, .noReplacement: .conflict
         case .nodeFull, .tooMany, .noCapacity, .overLimit: .full
         }
@@ -65,6 +67,7 @@ extension NamespaceRejection: BinaryCodable {
         case .noRestore(let name): writer.tagged(14, name)
         case .restoreConflict(let reason): writer.tagged(15, reason)
         case .unknownZone(let zone, let known): writer.tagged(16, zone, known)
+        case .pinned(let name, let node): writer.tagged(195, name, node)
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
             writer.tagged(7, name, nodes, unreachable, isMoving)
         }
@@ -91,6 +94,7 @@ extension NamespaceRejection: BinaryCodable {
         case 14: self = .noRestore(try reader.next())
         case 15: self = .restoreConflict(try reader.next())
         case 16: self = .unknownZone(try reader.next(), known: try reader.next())
+        case 195: self = .pinned(try reader.next(), node: try reader.next())
         default: throw .malformed
         }
     }

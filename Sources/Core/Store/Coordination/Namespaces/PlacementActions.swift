@@ -68,6 +68,9 @@ package struct DrainNode: NamespaceAction, AuthorizedAction {
         var placement = state.placement(of: member.id)
         guard placement.isDraining != isDraining else { return state.memberList }
         placement.isDraining = isDraining
+        if isDraining, let rejection = state.pinRejection(ofLeaving: [member.id]) {
+            throw .namespace(rejection)
+        }
         if isDraining, let stranded = strandedNamespace(without: member.id, in: state) {
             throw .namespace(.noReplacement(stranded.name, node: name))
         }

@@ -75,7 +75,7 @@ package struct PlacementPlanner {
     // MARK: Rules
 
     private mutating func repair() {
-        for index in groups.indices where !silence.isEmpty || !failing.isEmpty {
+        for index in groups.indices where (!silence.isEmpty || !failing.isEmpty) && !groups[index].isPinned {
             let lost = groups[index].desiredReplicas.first { replica in
                 guard let silence = silence[replica.node] else { return isStuck(replica) }
                 return silence >= (replica.isVoter ? repairDelay : min(repairDelay, Self.targetTimeout))

@@ -260,9 +260,9 @@ struct ReplicaPlacer {
 extension Keyspace {
     /// Returns why the cluster can't change to `list` yet; nil if every namespace would keep its quorum. The
     /// replicas on a removed node are unreachable at once, so the others must be able to replace them.
-    package func namespaceRejection(ofMembers list: ClusterMembers, unreachable: [NodeID] = [])
-        -> NamespaceRejection?
-    {
+    package func namespaceRejection(
+        ofMembers list: ClusterMembers, unreachable: [NodeID] = [], hasSuccessor: Bool = false
+    ) -> NamespaceRejection? {
         let staying = Set(list.active.map(\.id))
         let removed = Set(memberList.active.map(\.id)).subtracting(staying)
         guard !removed.isEmpty else { return nil }
@@ -283,7 +283,7 @@ extension Keyspace {
                 namespace.name, nodes: lost.map(\.nodeName), unreachable: down.map(\.nodeName),
                 isMoving: namespace.isMoving)
         }
-        return nil
+        return pinRejection(ofLeaving: removed, hasSuccessor: hasSuccessor)
     }
 
     /// A bootstrap needs all initial replicas, so it starts over. No client has used the group yet.

@@ -41,6 +41,14 @@ package struct DeletedLocks: FieldCodable, Equatable {
         [oldVoters, newVoters].allSatisfy { $0.count(where: reporters.contains) * 2 >= $0.count }
     }
 
+    /// Returns the nodes whose replicas may still be open, if they are enough to commit a write.
+    fileprivate func openQuorum(among members: ClusterMembers) -> [NodeID] {
+        [oldVoters, newVoters].flatMap { voters -> [NodeID] in
+            let open: [NodeID] = voters.filter { awaitedNodes.contains($0) && !members.hasRemoved($0) }
+            return open.count * 2 > voters.count ? open : []
+        }
+    }
+
     /// With another layout, a lock may belong to any shard.
     fileprivate func precedes(_ entry: Namespace) -> Bool { entry.sharding != sharding || entry.name == name }
 
@@ -184,6 +192,12 @@ extension Keyspace {
 
     package func deletedLocks(awaiting node: NodeID) -> [DeletedLocks] {
         deletedLocks().filter { $0.awaitedNodes.contains(node) }
+    }
+
+    /// Returns the names of the nodes on which a deleted namespace may still accept writes.
+    package func nodesServing(deleted name: String) -> [String] {
+        let nodes: Set<NodeID> = Set(deletedLocks(of: name).flatMap { $0.openQuorum(among: memberList) })
+        return memberList.active.filter { nodes.contains($0.id) }.map(\.name)
     }
 
     /// Asks the nodes of a namespace's groups that are leaving the catalogue for their locks.

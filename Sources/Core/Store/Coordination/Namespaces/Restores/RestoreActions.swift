@@ -168,23 +168,25 @@ package struct AdvanceRestore: Action, Equatable {
         case .install:
             let entries: [Namespace] = try state.entries(installing: job, unreachable: unreachable)
             state.awaitLocks(of: state.shards(of: name).filter { job.replaced.contains($0.group) })
-            for entry in entries { state.set(entry) }
+            for entry in entries { state.set(state.endingBrokenPin(of: entry, in: &job)) }
             // The old namespace may have had other shards than the new one.
             for old in state.namespaces() where job.replaced.contains(old.group) { state.remove(old) }
             job.state = .copying
         case .skipUnreachable:
-            for shard in job.shards { skipUnreachable(of: shard, in: &state) }
+            for shard in job.shards { skipUnreachable(of: shard, &job, in: &state) }
         }
         state.set(job)
         return NamespaceChange()
     }
 
-    private func skipUnreachable(of shard: RestoreJob.Shard, in state: inout Keyspace) {
+    private func skipUnreachable(
+        of shard: RestoreJob.Shard, _ job: inout RestoreJob, in state: inout Keyspace
+    ) {
         guard var entry = state.namespace(shard.entry.name), entry.isRestoring else { return }
         let kept: [NodeID] = entry.desiredReplicas.filter { $0.isVoter || !unreachable.contains($0.node) }
             .map(\.node)
         entry.assign(to: state.memberList.active.filter { kept.contains($0.id) }, because: .repair)
-        state.set(entry)
+        state.set(state.endingBrokenPin(of: entry, in: &job))
     }
 }
 
