@@ -18,7 +18,8 @@ import Testing
         #expect(a.json["ttl_ms"]?.integer == 60_000 && a.json["lease"]?.string != nil)
         let first = try #require(a.json["generation"]?.integer)
         #expect(numbers(a.json["tokens"]) == [first, first, first, first])
-        #expect(numbers(try fixture.answer(.post, "/groups/g/join?worker=b").json["partitions"]) == [])
+        let b = try fixture.answer(.post, "/groups/g/join?worker=b")
+        #expect(numbers(b.json["partitions"]) == [])
 
         let render = try #require(try fixture.get("/groups/g/assignment?worker=a&after=\(first)&wait=9s"))
         let second = try #require(render.json["generation"]?.integer)
@@ -44,7 +45,8 @@ import Testing
         #expect(stale.status == 412 && stale.code == "fence_stale")
         let token = try #require(stale.json["current_token"]?.integer)
         #expect(try fixture.get("/groups/g/check?partition=2&token=\(token)")?.status == 200)
-        #expect(try fixture.answer(.post, "/groups/g/leave?worker=b").json["worker"]?.string == "b")
+        let leave = "/groups/g/leave?worker=b&lease=\(try #require(b.json["lease"]?.string))"
+        #expect(try fixture.answer(.post, leave).json["worker"]?.string == "b")
         #expect(try fixture.answer(.delete, "/groups/g").json["members"]?.integer == 1)
     }
 
@@ -54,49 +56,51 @@ import Testing
         let first = try fixture.answer(.post, "/groups/g/join?worker=a&hold")
         let lease = try #require(first.json["lease"]?.string)
         let token = try #require(first.json["tokens"]?[0]?.integer)
-        for renewal in ["", "&lease=\(lease)", "&hold&lease=\(lease)"] {
+        for renewal in ["&lease=\(lease)", "&hold&lease=\(lease)"] {
             let again = try fixture.answer(.post, "/groups/g/join?worker=a" + renewal)
             #expect(again.status == 200 && again.json["tokens"] == first.json["tokens"])
         }
 
-        let second = try fixture.answer(.post, "/groups/g/join?worker=a&hold")
+        let second = try fixture.answer(.post, "/groups/g/join?worker=a")
         #expect(second.status == 201 && second.json["lease"]?.string != lease)
-        #expect(numbers(second.json["partitions"]) == [0, 1, 2, 3])
-        #expect(numbers(second.json["tokens"])?.allSatisfy { $0 ?? 0 > token } == true)
+        #expect(numbers(second.json["partitions"]) == [])
         #expect(try fixture.get("/groups/g/check?partition=0&token=\(token)")?.code == "fence_stale")
-        #expect(try fixture.get("/leases/\(lease)")?.status == 404)
+        #expect(try fixture.answer(.post, "/leases/\(lease)/renew").status == 404)
+        #expect(try fixture.answer(.delete, "/leases/\(lease)").status == 200)
+        let inherited = try #require(try fixture.get("/groups/g/assignment?worker=a"))
+        #expect(numbers(inherited.json["partitions"]) == [0, 1, 2, 3])
+        #expect(numbers(inherited.json["tokens"])?.allSatisfy { $0 ?? 0 > token } == true)
         let back = try fixture.answer(.post, "/groups/g/join?worker=a&hold&lease=\(lease)")
         #expect(back.status == 409 && back.code == "member_fenced")
         #expect(try fixture.get("/groups/g/assignment?worker=a&lease=\(lease)")?.code == "member_fenced")
-        #expect(try fixture.get("/groups/g/assignment?worker=a")?.json["tokens"] == second.json["tokens"])
         #expect(try fixture.answer(.post, "/groups/g/join?worker=b&lease=\(lease)").code == "not_a_member")
     }
 
-    @Test func `a replaced member's lease is rejected, and a request without one gets a warning`() throws {
+    @Test func `a replaced member's requests are rejected, with its lease or without one`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.put, "/groups/g")
         func post(_ rest: String) throws -> HTTP.Response { try fixture.answer(.post, "/groups/g/" + rest) }
         let old = try #require(try post("join?worker=a").json["lease"]?.string)
-        #expect(try post("join?worker=a").fieldText("Parley-Warning") == nil)
-        _ = try post("join?worker=a&hold")
-        #expect(try post("leave?worker=a&lease=\(old)").code == "member_fenced")
-        for target in ["join?worker=a", "leave?worker=a"] {
-            let response = try post(target)
-            #expect(response.status == 200 && response.fieldText("Parley-Warning") != nil)
+        let successor = try post("join?worker=a").json
+        let new = try #require(successor["lease"]?.string)
+        let sync = "sync?worker=a&generation=\(try #require(successor["generation"]?.integer))"
+        for target in ["leave?worker=a&lease=\(old)", sync, sync + "&lease=\(old)"] {
+            #expect(try post(target).code == "member_fenced")
         }
-        let new = try #require(try post("join?worker=a").json["lease"]?.string)
+        #expect(try post("leave?worker=a").json["parameter"]?.string == "lease")
+        #expect(try post(sync + "&lease=\(new)").status == 200)
         #expect(try post("leave?worker=a&lease=\(new)").status == 200)
     }
 
     @Test func `failed group requests return specific error codes and change nothing`() throws {
         var fixture = Fixture()
-        for target in ["join?worker=a", "sync?worker=a&generation=1", "leave?worker=a"] {
+        for target in ["join?worker=a", "sync?worker=a&generation=1", "leave?worker=a&lease=l-1"] {
             #expect(try fixture.answer(.post, "/groups/g/\(target)").code == "group_not_found")
         }
         #expect(try fixture.get("/groups/g")?.code == "group_not_found")
         _ = try fixture.answer(.put, "/groups/g")
         #expect(try fixture.get("/groups")?.json["items"]?[0]?["partitions"]?.integer == 64)
-        for target in ["sync?worker=a&generation=1", "leave?worker=a"] {
+        for target in ["sync?worker=a&generation=1", "leave?worker=a&lease=l-1"] {
             let answer = try fixture.answer(.post, "/groups/g/\(target)")
             #expect(answer.status == 404 && answer.code == "not_a_member")
         }

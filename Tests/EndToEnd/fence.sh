@@ -57,7 +57,7 @@ for i in $(seq 6); do
     if [ "$i" = 2 ] || [ "$i" = 4 ]; then l=$(leader); end KILL "$l"; start "$l"; fi
     for try in $(seq 50); do
         # Taken from whoever has it: an answer that was lost may have been a token.
-        curl -s -m 10 -o /dev/null -X DELETE "$n/locks/turn" || true
+        curl -s -m 10 -o /dev/null -X DELETE "$n/locks/turn?force" || true
         token=$(curl -s -m 10 -X POST "$n/locks/turn/acquire?owner=$i&ttl=10m" | jq '.token // empty') || true
         [ -n "$token" ] && break
         sleep 0.2

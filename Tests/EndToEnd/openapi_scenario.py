@@ -165,6 +165,8 @@ def groups_and_barriers():
     joined = call("POST /groups/s/join?worker=a")
     call(f"GET /groups/s/check?partition=0&token={joined['tokens'][0]}")
     call(f"POST /groups/s/sync?worker=a&generation={joined['generation']}")
+    leaving = call("POST /groups/s/join?worker=c")
+    call(f"POST /groups/s/leave?worker=c&lease={leaving['lease']}")
     call("POST /groups/s/join?worker=b&ttl=1s&hold")
     call("GET /groups/s")
     call("GET /groups")

@@ -162,7 +162,8 @@ same "the later holder keeps the lock" bob "$(field /locks/deploy .holder.owner)
 page until 'text("#list-locks-part").includes("bob")'
 press Break deploy
 confirm
-same "a lock is broken" false "$(field /locks/deploy .held)"
+checked() { status ${TOKEN:+--oauth2-bearer "$TOKEN"} "$(url 1)$1/check?token=$(field "$1" .holder.token)"; }
+same "a lock is broken" 412 "$(checked /locks/deploy)"
 
 view namespaces
 press Create
@@ -173,7 +174,7 @@ send POST '/ns/shop/locks/stock/acquire?owner=carol&ttl=1h'
 page go "$PROXY/ui/?ns=shop#coordination"
 press Break stock
 confirm
-same "actions apply to the selected namespace" false "$(field /ns/shop/locks/stock .held)"
+same "actions apply to the selected namespace" 412 "$(checked /ns/shop/locks/stock)"
 view namespaces
 press Delete shop
 fill '[name=confirm]' shop

@@ -13,7 +13,7 @@ get -X POST "$(url 1)/groups/g/join?worker=w&ttl=1h" >/dev/null
 task=$(get "$(url 1)/tasks" --json '{"kind":"never"}' | jq -r .id)
 
 for request in 'GET /kv?prefix=w/{n}/&wait=2m&after={revision}' 'GET /kv/w/{n}?wait=2m&after={revision}' \
-    'GET /watch?prefix=w/{n}/' "GET /tasks/$task?wait=2m" 'GET /groups/g/assignment?worker=w&after=999999999&wait=2m' \
+    'GET /watch?prefix=w/{n}/' "GET /tasks/$task?wait=2m" 'GET /groups/g/assignment?worker=w&after=9000000000000000000&wait=2m' \
     'GET /inbox/n1?wait=2m'; do
     percent=$(python3 "$(dirname "$0")/waiting.py" cost "$PORT" "${PID[1]}" "$count" "$request")
     check "a put costs $percent % beside $count times $request" test "$percent" -le 120

@@ -24,7 +24,7 @@ get -X PUT "$A/groups/g?partitions=2" >/dev/null
 get -X POST "$A/groups/g/join?worker=polls&ttl=5m" >/dev/null
 
 for waits in "GET /kv/config/db?wait=1m&after=$revision" "GET /kv?prefix=config/&wait=1m&after=$revision" \
-    "GET /tasks/$task?wait=1m" "GET /groups/g/assignment?worker=polls&after=999999&wait=1m" \
+    "GET /tasks/$task?wait=1m" "GET /groups/g/assignment?worker=polls&after=9000000000000000000&wait=1m" \
     "GET /inbox/n1?wait=1m&ack=auto" "GET /raft/transitions?wait=1m" "POST /locks/door/acquire?wait=1m" \
     "POST /queues/q/receive?wait=1m" "POST /tasks/claim?worker=w&kinds=a,b&wait=1m" "GET /watch?prefix=x" \
     "GET /locks/door/watch" "GET /events?wait=1m"; do
@@ -48,16 +48,19 @@ same "a long poll without a change" 304 "$(status "$A/kv?prefix=config/&wait=100
 # Two processes under one name.
 get -X PUT "$A/groups/twins?partitions=2" >/dev/null
 first_line() { within 5 has "$1" tokens && head -1 "$WORK/$1" | jq -r "$2"; }
-request first POST "$A/groups/twins/join?worker=host&hold"
+request first POST "$A/groups/twins/join?worker=host&hold&ttl=3s"
 token=$(first_line first '.tokens[0]')
 request second POST "$B/groups/twins/join?worker=host&hold"
-check "a second process gets greater tokens" test "$(first_line second '.tokens[0]')" -gt "$token"
+same "a second process waits for the first to stop" "[]" "$(first_line second .tokens)"
+tokens() { jq -c 'select(.tokens[0]) | .tokens' "$WORK/$1" | grep .; }
+within 10 tokens second >/dev/null
+check "and then gets greater tokens" test "$(tokens second | jq '.[0]')" -gt "$token"
 same "the first is fenced" "201 member_fenced" "$(outcome first)"
 same "and has not seen them" 1 "$(grep -c tokens "$WORK/first")"
 same "it cannot come back" 409 "$(status -X POST "$A/groups/twins/join?worker=host&hold&lease=$(first_line first .lease)")"
 end KILL second
 request member POST "$A/groups/twins/join?worker=host&hold&lease=$(first_line second .lease)"
-same "a reconnect keeps the tokens" "$(first_line second .tokens)" "$(first_line member .tokens)"
+same "a reconnect keeps the tokens" "$(tokens second)" "$(first_line member '.tokens | tojson')"
 get -X PUT "$A/groups/cli" >/dev/null
 run joined group join cli host --hold --endpoints "$A"
 within 5 has joined tokens

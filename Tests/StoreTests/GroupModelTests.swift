@@ -148,6 +148,7 @@ private struct GroupTrial {
         let isSettled = trial.store.settle("g")
         #expect(isSettled)
         trial.store.group(.delete("g"))
+        trial.store.advance(1_000_000)
         #expect(trial.store.keyspace.coordination.resourceRowCount == 0, "something is left over")
         #expect(trial.store.keyspace.coordination.resourceBytes == 0 && trial.store.deadlines.isEmpty)
     }

@@ -205,6 +205,7 @@ extension TimedStore {
         #expect(store.make("g", 4, .roundRobin, revocation: 5).isRefused == false)
         #expect(store.owners("g") == "a a>b b>a b" && store.keyspace.group("g")?.revocationTimeout == 5)
         #expect(store.group(.delete("g")) == .coordinated(.group(.deleted(members: 2))))
+        store.advance(1_000_000)
         #expect(store.keyspace.coordination.resourceRowCount == 0 && store.deadlines.isEmpty)
         for command in [
             GroupCommand.delete("g"), .leave("g", worker: "a"), .sync("g", worker: "a", generation: 1),

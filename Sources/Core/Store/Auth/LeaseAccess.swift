@@ -38,7 +38,7 @@ extension RowKey {
             let lock = LockID(of: self)
             return RequiredPermission(permission, lock.kind.resourceKind, lock.name).concealed
         case .barrierMember: return RequiredPermission(permission, .barriers, name).concealed
-        case .groupMember: return RequiredPermission(permission, .groups, name).concealed
+        case .groupMember, .fencedMember: return RequiredPermission(permission, .groups, name).concealed
         case .worker: return RequiredPermission(permission, .workers, name).concealed
         case .participant: return RequiredPermission(permission, .participants, name).concealed
         default:

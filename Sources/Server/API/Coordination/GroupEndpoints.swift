@@ -62,39 +62,20 @@ extension RouteEntry {
             "putGroup", .put, "/groups/{group}", PutGroup.self, isFenced: false, render: render
         )
         .errors(.groupNotEmpty),
-        RouteEntry(
-            "joinGroup", .post, joinPattern, .of(JoinGroup.self),
-            [.worker, .ttl, .lease, .hold, .onDisconnect] + Parameter.routing
-        ) { api, request throws(Problem) in
-            var fields = try RequestFieldDecoder(request, joinPattern, .parameters, api)
-            var claim = ClaimMembership()
-            try claim.fields(&fields)
-            // A join with neither the `hold` nor the `lease` parameter may be a polling member's heartbeat.
-            // Send it as a plain join, so that it does not replace the existing member as a new process
-            // would.
-            guard try request.parameters.flag(.hold) || claim.lease != nil else {
-                return .write(try plan(claim.join, .post, request, api, allowsHold: true, render: render))
-            }
-            return .write(try plan(claim, .post, request, api, allowsHold: true, render: render))
-        }
+        write(
+            "joinGroup", .post, "/groups/{group}/join", ClaimMembership.self, isFenced: false,
+            allowsHold: true, render: render
+        )
         .errors(.groupNotFound, .notAMember, .memberFenced, .leaseNotFound),
         write(
-            "syncGroup", .post, "/groups/{group}/sync", SyncGroup.self, isFenced: false,
+            "syncGroup", .post, "/groups/{group}/sync", SyncMembership.self, isFenced: false,
             render: render
         )
-        .errors(.groupNotFound, .notAMember, .otherGeneration),
-        RouteEntry(
-            "leaveGroup", .post, leavePattern, .of(LeaveGroup.self), [.worker, .lease] + Parameter.routing
-        ) { api, request throws(Problem) in
-            var fields: RequestFieldDecoder = try RequestFieldDecoder(request, leavePattern, .parameters, api)
-            var release: ReleaseMembership = ReleaseMembership()
-            try release.fields(&fields)
-            guard release.lease != nil else {
-                return .write(try plan(release.leave, .post, request, api, allowsHold: false, render: render))
-            }
-            return .write(try plan(release, .post, request, api, allowsHold: false, render: render))
-        }
-        .documented { $0.queryType = ReleaseMembership.self }
+        .errors(.groupNotFound, .notAMember, .otherGeneration, .memberFenced, .leaseNotFound),
+        write(
+            "leaveGroup", .post, "/groups/{group}/leave", ReleaseMembership.self, isFenced: false,
+            render: render
+        )
         .errors(.groupNotFound, .notAMember, .memberFenced, .leaseNotFound),
         write(
             "deleteGroup", .delete, "/groups/{group}", DeleteGroup.self, isFenced: false,
@@ -102,9 +83,6 @@ extension RouteEntry {
         )
         .errors(.groupNotFound),
     ]
-
-    private static let joinPattern = "/groups/{group}/join"
-    private static let leavePattern: String = "/groups/{group}/leave"
 
     private static func render<A: Action>(_ reply: Reply<A>) -> ResponseBody where A.Output == GroupOutcome {
         switch reply.output {
@@ -274,26 +252,5 @@ extension HTTPAPI {
     /// name.
     package static func fencedDetail(worker: String, group: String) -> String {
         "another process has joined '\(group)' as '\(worker)': stop all work, and do not join again"
-    }
-}
-
-extension WritePlan {
-    /// Adds a warning to a join or leave that names no lease, although two processes have used the member's
-    /// name. Returns nil if there is none to add.
-    public func warningOfTakeover(in keyspace: Keyspace) -> WritePlan? {
-        guard case .act = responseKind, case .operation(let operation) = change,
-            let action = operation.action,
-            type(of: action).code.family == JoinGroup.code.family, !traits.flags.contains(.mayBeFenced)
-        else { return nil }
-        let member: GroupMember? =
-            switch action {
-            case let join as JoinGroup: keyspace.groupMember(join.worker, of: join.group)
-            case let leave as LeaveGroup: keyspace.groupMember(leave.worker, of: leave.group)
-            default: nil
-            }
-        guard member?.isSuccessor == true else { return nil }
-        var plan: WritePlan = self
-        plan.traits.flags.insert(.mayBeFenced)
-        return plan
     }
 }

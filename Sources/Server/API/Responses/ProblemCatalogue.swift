@@ -198,7 +198,8 @@ extension ProblemCode {
             cause:
                 """
                 Another process has joined the consumer group under the same worker name, so this process \
-                has lost its partitions and its fencing tokens are stale.
+                has lost its partitions and its fencing tokens are stale. Once a name was taken over, a sync \
+                without its lease is rejected too.
                 """,
             remedy: "Stop all work and do not join again. Give each process a unique name.",
             example: "curl '$P/groups/g/assignment?worker=w1&lease=l-old'"),

@@ -72,10 +72,6 @@ public struct RequestTraits: Sendable, Equatable {
         /// `Sec-Fetch-Dest: empty`: a script sent the request, so the browser should not prompt for a
         /// password.
         public static let isFromScript = Flags(rawValue: 128)
-        /// The response warns that some of the body had no effect.
-        public static let hasUnusedBody: Flags = Flags(rawValue: 256)
-        /// The response warns that the request may have come from a replaced group member.
-        public static let mayBeFenced: Flags = Flags(rawValue: 1_024)
     }
 
     /// The response preferences.

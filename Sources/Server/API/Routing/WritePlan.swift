@@ -79,6 +79,16 @@ public struct WritePlan: Sendable {
         return fences.isEmpty ? operation : .fenced(fences, operation)
     }
 
+    /// Returns the plan to use instead while some members cannot decode this plan's action.
+    public func fallback(in keyspace: Keyspace) -> WritePlan? {
+        guard case .operation(let operation) = change, let action = operation.action,
+            let older = keyspace.fallback(for: action)
+        else { return nil }
+        var plan: WritePlan = self
+        plan.change = .operation(.act(older))
+        return plan
+    }
+
     private func unfenced(at revision: Revision) -> Store.Operation {
         switch change {
         case .operation(let operation): return operation

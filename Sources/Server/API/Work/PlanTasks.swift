@@ -119,10 +119,6 @@ extension HTTPAPI {
 
     private func bulkSelection(_ request: RequestContext) throws(Problem) -> (String?, TaskCursor?) {
         let parameters: Parameters = request.parameters
-        // An ignored filter would select every task.
-        guard !request.traits.flags.contains(.hasUnusedBody) else {
-            throw Problem(.badRequest, "the body may only have parameters of this route, with one value each")
-        }
         let kind: String? = try parameters.text(.kind)
         if let kind, !Store.Limits.isValidName(kind) {
             throw parameters.invalid(
@@ -173,7 +169,11 @@ extension HTTPAPI {
 
     /// Parses `DELETE /workers/{worker}`.
     func planRemoveWorker(_ request: RequestContext) throws(Problem) -> Plan {
-        .write(try task(RemoveWorker(worker: try resourceName("worker", request)), request))
+        let name: String = try resourceName("worker", request)
+        guard try request.parameters.flag(.force) else {
+            return .write(try task(RevokeWorker(worker: name), request))
+        }
+        return .write(try task(RemoveWorker(worker: name), request))
     }
 
     /// Parses the `GET` requests for tasks, workers and schedules.
@@ -224,7 +224,7 @@ extension HTTPAPI {
     private func names(
         _ name: Parameter, _ parameters: Parameters, maximum: Int
     ) throws(Problem) -> [String] {
-        guard let text = try parameters.text(name), !text.isEmpty else { return [] }
+        guard let text = try parameters.text(name) else { return [] }
         if !text.utf8.contains(UInt8(ascii: ",")), Store.Limits.isValidName(text) { return [text] }
         let listed: [String] = text.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
         let names = Set(listed)

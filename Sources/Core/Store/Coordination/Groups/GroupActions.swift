@@ -107,9 +107,9 @@ package struct JoinGroup: AuthorizedAction {
 }
 
 /// Joins a group as one specific process, like Kafka's static membership (KIP-345). A request without a lease
-/// comes from a new process: it replaces any member with the same name, whose lease ends and whose fencing
-/// tokens become stale. A request with a lease only renews that membership, so a replaced process cannot take
-/// the name back.
+/// comes from a new process: it replaces any member with the same name, whose fencing tokens become stale,
+/// and gets partitions of that member once its lease has ended. A request with a lease only renews that
+/// membership, so a replaced process cannot take the name back.
 package struct ClaimMembership: AuthorizedAction {
     package static let code = ActionCode(120, 1), endsLeases = true
     /// The group, the worker and its time to live.
@@ -130,7 +130,11 @@ package struct ClaimMembership: AuthorizedAction {
                 throw .group(.fenced(join.group, worker: join.worker))
             }
         } else if let member = state.groupMember(join.worker, of: join.group) {
-            _ = state.endLeases([member.lease])
+            if state.rules.revokesGracefully {
+                state.fence(member, of: join.group)
+            } else {
+                _ = state.endLeases([member.lease])
+            }
             // Rebalance only once for the removal and the join, so that the new member inherits the old
             // member's partitions.
             state.coordination.groupsToRebalance.remove(join.group)
@@ -197,7 +201,7 @@ package struct ReleaseMembership: AuthorizedAction {
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try leave.fields(&f)
-        try f("lease", &lease, .lease)
+        try f("lease", &lease, .lease.required, "the lease that the member's join returned")
     }
 
     package var permission: RequiredPermission { leave.permission }
@@ -224,7 +228,12 @@ package struct DeleteGroup: AuthorizedAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> GroupOutcome {
         guard state.group(group) != nil else { throw .group(.notFound(group)) }
         let members = state.groupMembers(of: group)
-        _ = state.endLeases(members.map(\.lease))
+        if state.rules.revokesGracefully {
+            // A new group may get the same name.
+            for member in members { state.fence(member, of: group) }
+        } else {
+            _ = state.endLeases(members.map(\.lease))
+        }
         state.coordination.removeGroup(group)
         return .deleted(members: members.count)
     }

@@ -51,8 +51,13 @@ extension Coordination {
 
     /// Removes a member whose lease has ended. Its partitions are reassigned before the command ends.
     mutating func removeGroupMember(_ row: RowKey) {
-        guard let member: GroupMember = value(row) else { return }
         let name = String(decoding: row.bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)
+        if row.kind == .fencedMember {
+            remove(row)
+            groupsToRebalance.insert(name)
+            return
+        }
+        guard let member: GroupMember = value(row) else { return }
         disarm(member.timer)
         remove(row)
         notifications.append(.changed(row))
@@ -78,13 +83,18 @@ extension Coordination {
             return set(
                 group, [PartitionAssignment](repeating: PartitionAssignment(), count: group.partitions))
         }
+        forEach(RowKey(.fencedMember, name)) { _, value in
+            let fenced: FencedMember = Self.decode(value)
+            plan.withheld.formUnion(fenced.partitions)
+            return true
+        }
         let assignments = plan.assignments
         let targets = PartitionAssignor(
             targets: assignments.map { plan.indexes[$0.next == 0 ? $0.owner : $0.next] },
             owners: assignments.map { plan.indexes[$0.owner] }, members: members.map(\.worker),
             newcomers: members.indices.filter { fromScratch || members[$0].generation == 0 }
         ).assign(by: group.strategy)
-        let generation = nextNumber()
+        let generation = nextToken()
         for (partition, member) in targets.enumerated() {
             plan.assign(partition, to: member, generation)
         }
@@ -98,7 +108,7 @@ extension Coordination {
         let released = plan.assignments.indices.filter {
             plan.assignments[$0].owner == member.number && plan.assignments[$0].next != 0
         }
-        let generation = nextNumber()
+        let generation = nextToken()
         for partition in released {
             guard let next = plan.indexes[plan.assignments[partition].next] else { continue }
             plan.assignments[partition].owner = 0
@@ -156,6 +166,8 @@ private struct Rebalance {
     var hasChanged: [Bool]
     /// For each member, whether this rebalance revoked one of its partitions.
     var mustRelease: [Bool]
+    /// The partitions on which fenced members may still be working.
+    var withheld: Set<Int> = []
 
     init(_ group: PartitionGroup, _ members: [GroupMember], _ assignments: [PartitionAssignment]) {
         self.group = group
@@ -169,6 +181,10 @@ private struct Rebalance {
     /// Assigns a partition to a member, either immediately or once its current owner releases it.
     mutating func assign(_ partition: Int, to member: Int, _ generation: UInt64) {
         let number = members[member].number
+        guard !withheld.contains(partition) else {
+            assignments[partition] = PartitionAssignment(owner: 0, next: number, token: 0)
+            return
+        }
         var current = indexes[assignments[partition].owner]
         if isPlanted(.movesWithoutWaiting) { current = nil }
         guard let owner = current else {

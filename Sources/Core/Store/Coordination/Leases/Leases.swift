@@ -61,6 +61,8 @@ public struct Lease: Sendable, Equatable {
     public internal(set) var isPrivate: Bool
     /// Whether a conditional put created this private lease, so that its key may serve as a lock.
     var hasLockKey: Bool = false
+    /// Whether renewals are rejected, because what the lease holds was taken away.
+    package internal(set) var isExpiring: Bool = false
 }
 
 /// The result of a lease command.
@@ -79,20 +81,26 @@ extension Lease: BinaryCodable {
         case explicit, implicit, lockKey
     }
 
+    /// A bit in the kind's byte; from level 6.
+    private static let expiringFlag: UInt8 = 0x80
+
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         id = try reader.string()
         settings = try LeaseSettings(reading: &reader)
         timer = try reader.varint()
         grantedRevision = try reader.counter()
         grantedAt = WallTime(milliseconds: try reader.signed())
-        guard let kind = Kind(rawValue: try reader.byte()) else { throw .malformed }
+        let byte: UInt8 = try reader.byte()
+        guard let kind = Kind(rawValue: byte & ~Self.expiringFlag) else { throw .malformed }
+        isExpiring = byte & Self.expiringFlag != 0
         isPrivate = kind != .explicit
         hasLockKey = kind == .lockKey
     }
 
     package func encode(into writer: inout ByteWriter) {
         let kind: Kind = hasLockKey ? .lockKey : isPrivate ? .implicit : .explicit
-        writer.values(id, settings, timer, grantedRevision, grantedAt.milliseconds, kind.rawValue)
+        let byte: UInt8 = isExpiring ? kind.rawValue | Self.expiringFlag : kind.rawValue
+        writer.values(id, settings, timer, grantedRevision, grantedAt.milliseconds, byte)
     }
 }
 
@@ -141,9 +149,9 @@ extension Keyspace {
         return lease
     }
 
-    /// Restarts a lease's timer, optionally with a new time to live. Returns nil if the lease does not exist.
+    /// Restarts a lease's timer, optionally with a new time to live. Returns nil if it cannot be renewed.
     mutating func renewLease(_ id: String, timeToLive: Int64? = nil) -> Lease? {
-        guard var lease = lease(id) else { return nil }
+        guard var lease = lease(id), !lease.isExpiring else { return nil }
         if lease.timer == Lease.noTimer, timeToLive == nil { return lease }
         if isPlanted(.renewalKeepsTimer) { lease.timer = 0 }
         coordination.disarm(lease.timer)
@@ -209,7 +217,7 @@ extension Coordination {
         case .lockHolder, .lockWaiter: endLockHold(row, delay: delay)
         case .worker: endWorker(row, at: time)
         case .participant: removeParticipant(row)
-        case .groupMember: removeGroupMember(row)
+        case .groupMember, .fencedMember: removeGroupMember(row)
         default:
             preconditionFailure(
                 "expected the row of a resource held under a lease, such as a lock, but got row \(row)")

@@ -24,7 +24,7 @@ extension Limits {
 extension Keyspace {
     /// Returns the fencing token of a lock's oldest holder, or nil if it has no holder.
     public func currentToken(of lock: LockID) -> UInt64? {
-        coordination.keys(lock.holds, limit: 1).first?.lastNumber
+        coordination.keys(lock.holds, limit: 1).map(\.lastNumber).first { isHeld(lock, token: $0) }
     }
 
     /// Returns the fencing tokens of up to `limit` locks that are held under a lease and that the caller may

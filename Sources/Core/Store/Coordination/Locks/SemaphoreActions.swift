@@ -25,6 +25,6 @@ package struct PutSemaphore: LockAction {
         row.permits = permits
         state.coordination.set(lock, row)
         state.coordination.markDirty(lock)
-        return .configured(permits: permits, held: row.held, isNew: stored == nil)
+        return .configured(permits: permits, held: row.held, isNew: (stored?.permits ?? 0) == 0)
     }
 }

@@ -28,7 +28,7 @@ extension TaskOutcome: ActionResult {
     }
 }
 
-/// Adds a task, unless a stored task already has the same deduplication id.
+/// Adds a task, unless another task of its kind holds the same deduplication id.
 package struct AddTask: TaskAction {
     package static let code = ActionCode(8, 1), consumesSpace = true
     package var task = NewTask(kind: "")
@@ -204,6 +204,7 @@ package struct RetryTask: TaskAction {
     private static func equivalent(of task: TaskRecord, in state: Keyspace) -> NewTask {
         var new = NewTask(kind: task.kind)
         new.labels = task.labels
+        new.dedupe = task.dedupe
         // If the task was ever claimed, all its dependencies have completed.
         if task.lastToken == 0 {
             new.after = task.after.filter {
@@ -234,6 +235,10 @@ package struct RetryTask: TaskAction {
             }
         }
         if let rejection = state.rejection(of: [new]) { throw rejection }
+        if state.rules.narrowsDeduplication {
+            if let holder = state.existingTask(as: new) { throw .task(.superseded(id, by: holder.id)) }
+            state.coordination.takeDedupeID(for: task)
+        }
         state.coordination.requeue(&task, after: blockers, at: time)
         return .requeued(id, task.state)
     }
@@ -286,6 +291,14 @@ extension ClaimedTaskAction {
         return task
     }
 
+    fileprivate func extensibleTask(in state: Keyspace) throws(Rejection) -> TaskRecord {
+        let task: TaskRecord = try claimedTask(in: state)
+        if case .claimed(let claim) = task.status, claim.isRevoked {
+            throw .task(.notHolder(id, token: token))
+        }
+        return task
+    }
+
     /// Returns whether this claim has already finished the task with status `end`. That happens when a client
     /// retries after a lost response.
     fileprivate func hasEnded(_ task: TaskRecord, as end: TaskRecord.Status) -> Bool {
@@ -303,7 +316,7 @@ package struct HeartbeatTask: ClaimedTaskAction {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
-        var task = try claimedTask(in: state)
+        var task = try extensibleTask(in: state)
         let time = state.lastTime
         return .extended(id, deadline: state.coordination.extendClaim(&task, at: time) ?? time)
     }
@@ -326,7 +339,7 @@ package struct ReportTaskProgress: ClaimedTaskAction {
     package func usesReserve(in _: Keyspace) -> Bool { true }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
-        var task = try claimedTask(in: state)
+        var task = try extensibleTask(in: state)
         let time = state.lastTime
         state.coordination.set(.progress, of: &task, progress)
         return .extended(id, deadline: state.coordination.extendClaim(&task, at: time) ?? time)

@@ -159,16 +159,17 @@ extension TaskRecord: BinaryCodable {
 
 extension TaskRecord.Status: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        switch try reader.byte() {
+        let tag: UInt8 = try reader.byte()
+        switch tag {
         case 1: self = .waiting(timer: try reader.varint(), blockers: try reader.number32())
         case 2: self = .ready
-        case 3:
+        case 3, 185:
             self = .claimed(
                 TaskClaim(
                     token: try reader.varint(), worker: try reader.string(),
                     deadline: WallTime(milliseconds: try reader.signed()), timer: try reader.varint(),
                     isRegistered: try reader.bool(),
-                    request: try RequestID(reading: &reader)))
+                    request: try RequestID(reading: &reader), isRevoked: tag == 185))
         case 4: self = .completed
         case 5: self = .failed(try TaskFailure(reading: &reader))
         case 6: self = .cancelled
@@ -182,8 +183,8 @@ extension TaskRecord.Status: BinaryCodable {
         case .ready: writer.byte(2)
         case .claimed(let claim):
             writer.tagged(
-                3, claim.token, claim.worker, claim.deadline.milliseconds, claim.timer, claim.isRegistered,
-                claim.request)
+                claim.isRevoked ? 185 : 3, claim.token, claim.worker, claim.deadline.milliseconds,
+                claim.timer, claim.isRegistered, claim.request)
         case .completed: writer.byte(4)
         case .failed(let failure): writer.tagged(5, failure)
         case .cancelled: writer.byte(6)

@@ -60,7 +60,8 @@ public struct NewTask: Sendable, Equatable {
     public var timeLimit: Int64?
     /// Nil for the default.
     package var backoff: TaskBackoff?
-    /// The deduplication id. A later task with the same id is not added while this task is retained.
+    /// The deduplication id. A later task of the same kind and id is not added while this task is retained,
+    /// unless this one has failed or been cancelled.
     public var dedupe: String?
     package var traceparent: String?
 
@@ -87,6 +88,8 @@ public struct TaskClaim: Sendable, Equatable {
     var isRegistered: Bool
     /// The request that made the claim.
     var request: RequestID
+    /// Whether heartbeats are rejected, because the worker was removed; from level 6.
+    var isRevoked: Bool = false
 }
 
 /// The reason that a task failed permanently.
@@ -269,6 +272,8 @@ public enum TaskRejection: Sendable, Equatable {
     case notRetryable(TaskID, TaskState)
     /// The task cannot be retried, because a dependency is failed, cancelled or absent.
     case unmetDependency(TaskID, dependency: TaskID, TaskState)
+    /// The task cannot be retried, because another one has taken its deduplication id.
+    case superseded(TaskID, by: TaskID)
     /// A dependency does not exist.
     case unknownDependency(TaskID)
     /// The start time is too far in the future.
