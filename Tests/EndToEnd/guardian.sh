@@ -35,7 +35,9 @@ soon written $(family stopped)
 kill -TERM "$HOLDER"; wait "$HOLDER" 2>/dev/null || true
 check "and those of a lock whose holder is asked to end, before it is free" all_gone $(family stopped)
 "$PARLEY_BIN" lock b -- sh -c 'sleep 5 >/dev/null 2>&1 & echo $! >daemon'
-check "what a command leaves in the background when it is done goes on" kill -0 "$(cat daemon)"
+check "and what a command leaves in the background when it is done" all_gone daemon
+"$PARLEY_BIN" lock b -- sh -c 'env -u PARLEY_RUN setsid sleep 5 >/dev/null 2>&1 & echo $! >daemon; sleep 0.5'
+check "unless it has detached itself" kill -0 "$(cat daemon)"
 
 # A service that is registered for as long as it runs.
 same "a service is registered while it runs" "10.0.0.7:80" \

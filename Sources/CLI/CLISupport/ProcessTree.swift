@@ -1,6 +1,6 @@
 package import Glibc
 import Platform
-import Primitives
+package import Primitives
 
 /// The descendant processes of some commands. Descendants are found by parent process, by process group, and
 /// by a marker in their environment. The marker also finds processes whose parent and process group have
@@ -10,7 +10,7 @@ package struct ProcessTree {
     /// supervised command that the process descends from.
     package static let variable = "PARLEY_RUN"
     /// The time between SIGTERM and SIGKILL.
-    private static let gracePeriod = Instant.TimeAmount.milliseconds(300)
+    package static let gracePeriod = Instant.TimeAmount.milliseconds(300)
     /// How long to keep trying to kill a process, such as one that is blocked on a failing disk.
     private static let killTimeout = Instant.TimeAmount.seconds(10)
 
@@ -30,34 +30,42 @@ package struct ProcessTree {
     private let commands: [(process: pid_t, mark: [UInt8])]
     /// Descendants found by earlier scans. They are remembered because their parents may have exited since.
     private var found: Set<Identity> = []
+    private let startedAt: Instant?
 
     /// Tracks the descendants of `commands`. A command's `process` is 0 if its process ID is unknown.
-    package init(_ commands: [(process: pid_t, mark: String)]) {
+    /// `startedAt`, the start of a single command, speeds up the scan after a short one.
+    package init(_ commands: [(process: pid_t, mark: String)], startedAt: Instant? = nil) {
         self.commands = commands.map { ($0.process, Array($0.mark.utf8)) }
+        self.startedAt = startedAt
     }
 
     /// Records the current descendants, before a signal terminates their parents.
     package mutating func recordDescendants() { _ = findByParent() }
 
-    /// Sends SIGTERM to all remaining processes, and SIGKILL after the grace period.
-    package mutating func terminate() {
-        let startedAt = Clock.now()
+    /// Sends SIGTERM to the processes that remain after `delay`, and SIGKILL after the grace period or at
+    /// `deadline`. Returns when all have ended.
+    package mutating func terminate(after delay: Instant.TimeAmount = .zero, by deadline: Instant = .never) {
+        let terminateAt: Instant = Clock.now() + delay
+        let killAt: Instant = min(terminateAt + Self.gracePeriod, deadline)
         var signaled: Set<Identity> = []
-        // Start with the descendants that can be found through parent links, because scanning all processes
-        // is slow on a busy machine.
-        var living = findByParent()
-        while Clock.now() < startedAt + Self.killTimeout {
-            let isLate = Clock.now() >= startedAt + Self.gracePeriod
+        func send(to living: [Identity]) {
+            let now: Instant = Clock.now()
             for identity in living {
-                if isLate {
+                if now >= killAt {
                     kill(identity.process, SIGKILL)
-                } else if signaled.insert(identity).inserted {
+                } else if now >= terminateAt, signaled.insert(identity).inserted {
                     kill(identity.process, SIGTERM)
                 }
             }
-            living = scanProcesses()
+        }
+        // Start with the descendants that can be found through parent links, because scanning all processes
+        // is slow on a busy machine.
+        send(to: findByParent())
+        while Clock.now() < terminateAt + Self.killTimeout {
+            let living: [Identity] = scanProcesses()
             if living.isEmpty { return }
-            usleep(20_000)
+            send(to: living)
+            usleep(10_000)
         }
     }
 
@@ -84,8 +92,9 @@ package struct ProcessTree {
         // A process that is older than this one can't descend from its commands.
         let start = Self.entry(ownPID)?.identity.start ?? 0
         let names = (try? Files.list("/proc")) ?? []
-        let entries = names.compactMap { pid_t($0) }.compactMap { $0 == ownPID ? nil : Self.entry($0) }
-            .filter { $0.identity.start >= start }
+        let lowest: pid_t = lowestProcessID()
+        let entries: [Entry] = names.compactMap { pid_t($0) }.filter { $0 >= lowest && $0 != ownPID }
+            .compactMap { Self.entry($0) }.filter { $0.identity.start >= start }
         let roots = Set(commands.map(\.process)).subtracting([0])
         for entry in entries where !found.contains(entry.identity) {
             let process = entry.identity.process
@@ -102,6 +111,16 @@ package struct ProcessTree {
             }
         }
         return Array(living.values)
+    }
+
+    /// Process IDs ascend until they wrap around, and take more than a second for a full cycle.
+    private func lowestProcessID() -> pid_t {
+        guard let startedAt, Clock.now() < startedAt + .seconds(1), let first = commands.first?.process,
+            let load = Self.contents("/proc/loadavg"),
+            let field = load.split(whereSeparator: { $0 <= UInt8(ascii: " ") }).last,
+            let last = pid_t(String(decoding: field, as: UTF8.self)), last >= first
+        else { return 0 }
+        return first
     }
 
     private func isMarked(_ process: pid_t) -> Bool {

@@ -23,7 +23,7 @@ public enum LockKind: Sendable {
 public enum LockAcquireResult: Sendable {
     /// The lock is held, with this fencing token.
     case held(token: UInt64, body: [UInt8])
-    /// Another client held the lock until the wait timed out.
+    /// Another client held the lock until the wait timed out, or the place in the queue has expired.
     case inVain(Problem)
     /// The result is not known yet: the request is still waiting, or the node did not respond. Retry at any
     /// endpoint.
@@ -55,7 +55,7 @@ extension ClusterClient {
                 if problem.isTransient { return .open("\(endpoint): \(problem)") }
                 throw .unknownOutcome("\(endpoint): \(problem)", requestID: nil)
             }
-            guard ["lock_held", "election_lost", "no_permits"].contains(problem.code) else {
+            guard ["lock_held", "election_lost", "no_permits", "grant_ended"].contains(problem.code) else {
                 throw .refused(problem)
             }
             return .inVain(problem)

@@ -112,6 +112,7 @@ extension ClusterClient {
         case .answered(let response) where response.isOutcomeExpired: return .none
         case .answered(let response):
             let problem = Problem(response)
+            if problem.code == "grant_ended" { return .none }
             if response.status >= 500 || response.status == 429 { return .open("\(endpoint): \(problem)") }
             guard response.status < 400 || response.isRefusal else {
                 if problem.isTransient { return .open("\(endpoint): \(problem)") }
@@ -185,7 +186,7 @@ extension ClusterClient {
         return (try response.json().text("lease") ?? "", response.status == 201)
     }
 
-    /// Removes a worker if it is registered, which releases its tasks.
+    /// Removes a worker if it is registered. Its claims can no longer be extended.
     public mutating func remove(worker: String) throws(ClientError) {
         var request = ParleyRequest("DELETE", ParleyRequest.path("/workers", worker))
         request.isIdempotent = true

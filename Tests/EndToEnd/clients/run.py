@@ -17,11 +17,11 @@ from nodes import NODES, Cluster
 PROGRAMS = ("driver", "leader", "config", "worker")
 
 
-def passes(scenario: Scenario, cluster: Cluster, commands: dict[str, str]) -> bool:
+def passes(scenario: Scenario, cluster: Cluster, commands: dict[str, str], without: frozenset[str]) -> bool:
     started = time.monotonic()
     try:
         with ExitStack() as cleanup:
-            scenario.run(Context(cluster, commands, cleanup))
+            scenario.run(Context(cluster, commands, cleanup, without))
     except (AssertionError, LookupError, OSError, TypeError):
         print(
             f"FAILED: {scenario.name}; logs are in {cluster.directory}\n{traceback.format_exc()}", flush=True
@@ -31,11 +31,17 @@ def passes(scenario: Scenario, cluster: Cluster, commands: dict[str, str]) -> bo
     return True
 
 
-def failures_on_one_cluster(scenarios: list[Scenario], commands: dict[str, str]) -> int:
-    cluster = Cluster(Path(tempfile.mkdtemp(prefix="parley-clients.")), tls=scenarios[0].tls)
+def failures_on_one_cluster(
+    scenarios: list[Scenario], commands: dict[str, str], options: argparse.Namespace
+) -> int:
+    directory = Path(tempfile.mkdtemp(prefix="parley-clients."))
+    cluster = Cluster(directory, tls=scenarios[0].tls or options.secure)
+    without = frozenset(options.without.split(","))
     try:
         cluster.start(*NODES)
-        failures = sum(not passes(scenario, cluster, commands) for scenario in scenarios)
+        if options.secure and not scenarios[0].tls:  # Those with TLS create their own credentials.
+            cluster.secure()
+        failures = sum(not passes(scenario, cluster, commands, without) for scenario in scenarios)
     finally:
         cluster.kill(*NODES)
     if not failures:
@@ -45,12 +51,14 @@ def failures_on_one_cluster(scenarios: list[Scenario], commands: dict[str, str])
 
 def main() -> int:
     sys.path.append(str(Path(__file__).resolve().parents[1]))  # For the production fixture's issuer.
-    for topic in ("requests", "watches", "locks", "tasks", "services", "credentials", "examples"):
+    for topic in ("requests", "watches", "locks", "stopping", "tasks", "services", "credentials", "examples"):
         importlib.import_module(f"scenarios.{topic}")
     parser = argparse.ArgumentParser(description=__doc__)
     for program in PROGRAMS:
         parser.add_argument(f"--{program}", metavar="COMMAND")
     parser.add_argument("--quick", action="store_true")
+    parser.add_argument("--secure", action="store_true")
+    parser.add_argument("--without", default="", metavar="OP,...")
     parser.add_argument("--list", action="store_true")
     parser.add_argument("names", nargs="*", metavar="SCENARIO")
     options = parser.parse_args()
@@ -66,7 +74,7 @@ def main() -> int:
         parser.error("no scenario matches; pass a driver or the examples")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Unwinding ends the child processes.
     groups = [[each for each in chosen if each.quick], *([each] for each in chosen if not each.quick)]
-    failures = sum(failures_on_one_cluster(group, commands) for group in groups if group)
+    failures = sum(failures_on_one_cluster(group, commands, options) for group in groups if group)
     print(f"{len(chosen) - failures} of {len(chosen)} scenarios passed")
     return 1 if failures else 0
 

@@ -48,6 +48,13 @@ struct Request: Sendable {
     }
 
     func emit(_ event: [String: Any]) throws { try reply(["event": event]) }
+
+    /// Takes `stop_ms` to clean up after a cancellation.
+    func stop() async throws {
+        guard let milliseconds: Int = try optional("stop_ms") else { return }
+        try await Task { try await Task.sleep(for: .milliseconds(milliseconds)) }.value
+        try emit(["stopped": true])
+    }
 }
 
 extension AsyncParley.Value {
@@ -141,7 +148,10 @@ final class Driver: Sendable {
         @Sendable func hold(_ lock: AsyncParley.Lock) async throws {
             locks.withLock { $0[id] = lock }
             try request.emit(["token": lock.token])
-            try await Task.sleep(for: .seconds(3_600))
+            do { try await Task.sleep(for: .seconds(3_600)) } catch {
+                try await request.stop()
+                throw error
+            }
         }
         switch try request["op"] as String {
         case "watch":
@@ -186,6 +196,7 @@ final class Driver: Sendable {
                 let payload = try task.payload.decode(Payload.self)
                 do { try await Task.sleep(for: .milliseconds(payload.sleep)) } catch {
                     try request.emit(["cancelled": task.id])
+                    try await request.stop()
                     throw error
                 }
                 if payload.fail { throw DriverError(reason: "the payload asks for a failure") }

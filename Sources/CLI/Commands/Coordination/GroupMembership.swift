@@ -30,6 +30,14 @@ struct GroupMembership: ~Copyable {
     /// Whether another process has taken over this member's name in the group.
     private var isFenced = false
 
+    /// When to give up, which leaves the downstream process time to stop. The revocation timeout counts from
+    /// the last poll, because a partition may have been revoked right after it.
+    private var validUntil: Instant {
+        min(
+            renewedAt + HoldTiming(lifetime: timeToLive).validity,
+            polledAt + HoldTiming(lifetime: revocation).validity)
+    }
+
     /// Joins the group, prints the member's assignments, and keeps the membership alive.
     static func run(_ request: ParleyRequest, path: String, worker: String, _ connection: ClientOptions)
         throws
@@ -46,14 +54,7 @@ struct GroupMembership: ~Copyable {
             }
         }
         let requestedAt = Clock.now()
-        // Use an idempotency key, so that a retry of this request gets the original 201 Created. A 200 then
-        // reliably means that another process has already joined under this name.
-        var request = request
-        let key = "join-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
-        request.headers.append(("Idempotency-Key", key))
-        let response = try withClientErrors { [request] () throws(ClientError) in
-            try client.sendChecked(request)
-        }
+        let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
         guard response.status == 201 else {
             throw CommandFailure(
                 .notAcquired,
@@ -109,13 +110,17 @@ struct GroupMembership: ~Copyable {
             assignment = nil
             do throws(ClientError) {
                 let now = Clock.now()
-                if now >= renewedAt + .milliseconds(Int(timeToLive.milliseconds / 3)) {
-                    let end: Instant = min(renewedAt + timeToLive, polledAt + revocation)
-                    _ = try client.renewing(within: end - now) { [lease] client throws(ClientError) in
+                if now >= renewedAt + HoldTiming(lifetime: timeToLive).renewalInterval {
+                    _ = try client.renewing(within: validUntil - now) { [lease] client throws(ClientError) in
                         try client.renew(lease: lease)
                     }
                     renewedAt = now
                 }
+                // Use a third of the shorter time limit per request, to leave time for trying another node
+                // before this member must stop working.
+                let third: Instant.TimeAmount = .milliseconds(
+                    Int(min(timeToLive, revocation).milliseconds / 3))
+                client.timeout = max(.milliseconds(1), min(third, validUntil - Clock.now()))
                 // Keep each long poll short, so that signals are handled promptly. The poll must also end
                 // within one endpoint's share of the client timeout, which is divided among the endpoints.
                 let share = client.timeout.milliseconds / Int64(client.endpoints.count)
@@ -123,11 +128,7 @@ struct GroupMembership: ~Copyable {
                 outage.succeeded()
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
-                // Give up once the lease or the revocation timeout may have run out. That timeout counts from
-                // the last poll, because a partition may have been revoked right after it.
-                guard Clock.now() < min(renewedAt + timeToLive, polledAt + revocation) else {
-                    throw CommandFailure(error)
-                }
+                guard Clock.now() < validUntil else { throw CommandFailure(error) }
                 outage.failed(error)
                 usleep(50_000)
             }
@@ -138,9 +139,40 @@ struct GroupMembership: ~Copyable {
                 "another process has joined the group as \(worker): stop all work on this member's partitions"
             )
         }
-        // Leave by revoking the lease. Leaving by name could remove another process that has since joined
-        // under the same name.
+        guard closeOutput(waiting: HoldTiming.defaultGrace) else {
+            let text: String = "parley: the output is still being read, so the membership is left to expire\n"
+            return Terminal.write(text, to: STDERR_FILENO)
+        }
         _ = try withClientErrors { () throws(ClientError) in try client.revoke(lease: lease) }
+    }
+
+    /// Tells the reader of a pipe to stop, and returns whether it has ended in time.
+    private func closeOutput(waiting timeout: Instant.TimeAmount) -> Bool {
+        var status: stat = stat()
+        guard fstat(STDOUT_FILENO, &status) == 0, status.st_mode & S_IFMT == S_IFIFO else { return true }
+        // `O_PATH` names the pipe without being one of its ends.
+        let pathOnly: Int32 = 0o10_000_000
+        let handle: Int32 = open("/proc/self/fd/1", pathOnly)
+        let null: Int32 = open("/dev/null", O_WRONLY)
+        guard handle >= 0, null >= 0 else { return false }
+        // A shell may have passed the pipe under further numbers, such as standard error's.
+        for number in STDOUT_FILENO..<256 where number != handle {
+            var other: stat = stat()
+            guard fstat(number, &other) == 0, (other.st_dev, other.st_ino) == (status.st_dev, status.st_ino)
+            else { continue }
+            dup2(null, number)
+        }
+        let end: Instant = Clock.now() + timeout
+        while Clock.now() < end {
+            let writer: Int32 = open("/proc/self/fd/\(handle)", O_WRONLY | O_NONBLOCK)
+            guard writer >= 0 else { return errno == ENXIO }
+            var request: pollfd = pollfd(fd: writer, events: 0, revents: 0)
+            let hasEnded: Bool = poll(&request, 1, 0) > 0
+            close(writer)
+            if hasEnded { return true }
+            usleep(20_000)
+        }
+        return false
     }
 
     /// Polls for this member's partition assignment and returns it, or nil if it is unchanged. With `wait`,
@@ -160,9 +192,6 @@ struct GroupMembership: ~Copyable {
         guard !isFenced else { return nil }
         polledAt = requestedAt
         self.revocation = .milliseconds(Int(revocation))
-        // Use a third of the shorter time limit per request, to leave time for trying another node before
-        // this member must stop working.
-        client.timeout = .milliseconds(Int(min(timeToLive.milliseconds, Int64(revocation)) / 3))
         guard next > generation else { return nil }
         generation = next
         return response.body

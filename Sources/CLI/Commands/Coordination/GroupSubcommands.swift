@@ -100,11 +100,15 @@ struct GroupJoin: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join", abstract: "Join a group, or renew a membership.",
         discussion: """
-            With --hold, the command leaves the group when it is interrupted or terminated, so stop \
-            working on its partitions first. If it is killed, the membership expires. When a new line no \
+            A join without --lease replaces a member of that name, and gets partitions of that member \
+            only after its TTL. Renew a membership with --lease.
+
+            With --hold, the command closes its output when it is interrupted or terminated, and leaves \
+            the group once the reader of that pipe has ended. If that takes more than 5 s, or the command \
+            is killed, the membership expires instead. When a new line no \
             longer lists a partition, stop working on it and run sync within the group's --revocation \
-            time. Exits with 3 if the membership has ended, and with 5 if no node responded within the TTL \
-            or the revocation time. In both cases all work must stop.
+            time. Exits with 3 if the membership has ended, and with 5 if no node responded until shortly \
+            before the end of the TTL or the revocation time. In both cases all work must stop.
 
             Exits with 75 while another process holds a membership with that name. After a crash, it waits \
             until the earlier membership has expired.
@@ -127,6 +131,11 @@ struct GroupJoin: ParsableCommand {
     func run() throws {
         var request = member.request("POST", "/join", durationQueryItems(("ttl", ttl)) + process.query)
         request.isIdempotent = true
+        if process.lease == nil {
+            // A retry without the key would replace the member that the first attempt has added.
+            let key: String = "join-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
+            request.headers.append(("Idempotency-Key", key))
+        }
         guard hold else { return try sendAndPrint(request, connection) }
         try GroupMembership.run(
             request, path: ParleyRequest.path("/groups", member.name), worker: member.worker, connection)
@@ -151,10 +160,12 @@ struct GroupSync: ParsableCommand {
 
     @OptionGroup var member: MemberArguments
     @Argument(help: "The generation number of the assignment to acknowledge.") var generation: UInt64
+    @OptionGroup var process: MemberLeaseOption
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
-        try sendAndPrint(member.request("POST", "/sync", [("generation", "\(generation)")]), connection)
+        let query: [(name: String, value: String?)] = [("generation", "\(generation)")] + process.query
+        try sendAndPrint(member.request("POST", "/sync", query), connection)
     }
 }
 
@@ -163,10 +174,10 @@ struct GroupLeave: ParsableCommand {
         commandName: "leave", abstract: "Leave a group, after all work has stopped.")
 
     @OptionGroup var member: MemberArguments
-    @OptionGroup var process: MemberLeaseOption
+    @Option(help: ArgumentHelp("The lease from the first join.", valueName: "id")) var lease: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try sendAndPrint(member.request("POST", "/leave", process.query), connection) }
+    func run() throws { try sendAndPrint(member.request("POST", "/leave", [("lease", lease)]), connection) }
 }
 
 struct GroupDelete: ParsableCommand {

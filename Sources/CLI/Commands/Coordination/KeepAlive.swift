@@ -5,7 +5,7 @@ import Platform
 import Primitives
 
 /// Renews a lease or lock through any available node while this program or its command runs. If renewals keep
-/// failing, it reports the lease as lost before the lease can have expired on the cluster.
+/// failing, it reports the lease as lost in time for the command to stop before the lease can expire.
 struct KeepAlive: ~Copyable {
     enum Outcome {
         /// The command exited with this shell exit code.
@@ -15,24 +15,23 @@ struct KeepAlive: ~Copyable {
     }
 
     var client: ClusterClient<CurlTransport>
-    private let timeToLive: Instant.TimeAmount
+    let timing: HoldTiming
     private var signals: SignalWaiter
     private var renewAt = Instant.zero
     /// Why the last renewal failed, if it did.
     private var lastFailure: String?
     private var outage = OutageReporter()
-    /// The time until which the lease is certain not to have expired.
-    private(set) var validUntil = Instant.zero
+    /// When the last successful request was sent.
+    private var renewedAt: Instant = .zero
 
-    private var interval: Instant.TimeAmount {
-        min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(3))
-    }
+    /// When the lease counts as lost.
+    var validUntil: Instant { renewedAt + timing.validity }
 
     /// Takes over signal handling for the process.
-    init(_ client: ClusterClient<CurlTransport>, timeToLive: Instant.TimeAmount) throws(CommandFailure) {
+    init(_ client: ClusterClient<CurlTransport>, timing: HoldTiming) throws(CommandFailure) {
         signals = try SignalWaiter()
         self.client = client
-        self.timeToLive = timeToLive
+        self.timing = timing
     }
 
     /// Starts renewing a lease that was requested at `requestedAt`.
@@ -41,8 +40,8 @@ struct KeepAlive: ~Copyable {
     }
 
     private mutating func recordRenewal(at requestedAt: Instant) {
-        validUntil = requestedAt + timeToLive
-        renewAt = requestedAt + interval
+        renewedAt = requestedAt
+        renewAt = requestedAt + min(timing.renewalInterval, .seconds(3))
     }
 
     /// Renews the lease if its renewal time has come, or immediately if `isDue` is true. Throws if the
@@ -103,6 +102,7 @@ struct KeepAlive: ~Copyable {
             return .exited(error.shellExitCode)
         }
         while true {
+            if !command.isStopping { command.deadline = renewedAt + timing.deadline }
             if command.isStopping { pause(until: command.killAt) } else { pause() }
             while let signal = signals.next() {
                 // On a terminal, Ctrl-C has already sent SIGINT to the command, so it is not sent again.
@@ -115,8 +115,8 @@ struct KeepAlive: ~Copyable {
             do throws(CommandFailure) {
                 try renewIfDue(renew)
             } catch {
-                Terminal.write("parley: \(name) was lost: \(error.message)\n", to: STDERR_FILENO)
                 command.stop(after: grace)
+                Terminal.write("parley: \(name) was lost: \(error.message)\n", to: STDERR_FILENO)
             }
         }
     }

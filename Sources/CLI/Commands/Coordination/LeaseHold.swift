@@ -19,8 +19,9 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
             the lease has ended, and with 5 if it could not be renewed in time.
 
             A command gets the lease id in PARLEY_LEASE. Signals are forwarded to it, and its exit code is \
-            passed on. If the lease is lost, the command gets SIGTERM, then SIGKILL after --grace, and the \
-            exit code is 76. If this program is killed, the command is terminated too.
+            passed on. If the lease is lost, the command gets SIGTERM, then SIGKILL after --grace, before \
+            the lease can expire, and the exit code is 76. The command's background processes end with it. \
+            If this program is killed, the command is terminated too.
 
             A key given with --put belongs to one process: this exits with 75 while another process holds \
             it. After a crash or a restore, it waits until the earlier lease has expired.
@@ -31,9 +32,12 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
     var put: [String] = []
     @Option(
         help: ArgumentHelp(
-            "The time from SIGTERM to SIGKILL when the command is stopped because the lease was lost.",
+            """
+            The time from SIGTERM to SIGKILL when the command is stopped because the lease was lost. It is \
+            added to the lease's TTL. (default: the last 15 % of --ttl, at most 5s)
+            """,
             valueName: "time"))
-    var grace = DurationArgument(.seconds(5))
+    var grace: DurationArgument?
     @Argument(parsing: .postTerminator, help: "The command to run while the lease is held, after --.")
     var command: [String] = []
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -44,7 +48,10 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
         var name: String { Terminal.printable(key) }
     }
 
-    func validate() throws { _ = try items() }
+    func validate() throws {
+        _ = try items()
+        try validateGrace(grace)
+    }
 
     private func items() throws -> [Item] {
         try put.map { text in
@@ -60,12 +67,16 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
     func run() throws {
         let (client, items) = (try connection.client(), try items())
         let shard = try items.first.map { try client.forShard(of: "/kv/" + percentEncoded($0.key)) }
-        var keepAlive = try KeepAlive(shard ?? client, timeToLive: options.ttl.span)
+        var timing: HoldTiming = HoldTiming(lifetime: options.ttl.span)
+        if let grace { timing = HoldTiming(outlasting: options.ttl.span, grace: grace.span) }
+        var leaseOptions: LeaseOptions = options.leaseOptions
+        leaseOptions.timeToLive = timing.lifetime
+        var keepAlive = try KeepAlive(shard ?? client, timing: timing)
         let reaper = command.isEmpty ? nil : try startReaper()
         for item in items { try keepAlive.waitUntilFree(item.key, item.name) }
         let requestedAt = Clock.now()
         let lease = try withClientErrors { () throws(ClientError) in
-            try keepAlive.client.grant(options.leaseOptions)
+            try keepAlive.client.grant(leaseOptions)
         }
         keepAlive.begin(since: requestedAt)
         var code: Int32 = 0
@@ -131,7 +142,7 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
     ) throws(CommandFailure) -> Int32 {
         let environment = ChildEnvironment([("PARLEY_LEASE", lease)], endpoints: endpoints)
         let end = keepAlive.run(
-            command, environment: environment, grace: grace.span, reaper: reaper,
+            command, environment: environment, grace: grace?.span ?? HoldTiming.defaultGrace, reaper: reaper,
             keeping: "lease \(lease)"
         ) { client throws(ClientError) in _ = try client.renew(lease: lease) }
         guard case .exited(let code) = end else {

@@ -7,11 +7,11 @@ private let runDiscussion = """
     Acquires the lock, leadership or permits (below: the lock), runs the command, and releases the lock. The \
     command's exit code is passed on (128 plus the signal number if a signal killed it). The lock is held \
     under a lease that is renewed through any available node, so it survives the failure of a node, \
-    including the leader. If this program is killed, the command is terminated too, and the lock is released \
-    at most a second after --ttl. If the lock is lost, because no renewal succeeded in time or another \
-    client forced its release, the command gets SIGTERM, then SIGKILL after --grace. The command may keep \
-    working until then, so send its fencing token with its writes (PARLEY_FENCING_TOKEN; PARLEY_FENCE is the \
-    value of a Parley-Fence header) to have late writes rejected.
+    including the leader. If no renewal succeeds for --ttl, or another client breaks the lock, the command \
+    gets SIGTERM, then SIGKILL after --grace. The lease lasts that long and half a second more, so the \
+    command has ended before the next one starts. Its background processes end with it. If this program is \
+    killed, the command is terminated too. If it is paused, only the fencing token stops the command's \
+    writes (PARLEY_FENCING_TOKEN; PARLEY_FENCE is the value of a Parley-Fence header).
 
     Signals are forwarded to the command. It inherits the endpoints, the TLS files and the credential.
 
@@ -102,11 +102,14 @@ struct LockSubcommand: LockKindSubcommand {
 
     struct Break: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "break", abstract: "Force the release of a lock.")
+            commandName: "break",
+            abstract: "Take a lock from its holders. It passes on when they have stopped, or after their TTL."
+        )
         @Argument(help: "The lock.") var name: String
+        @OptionGroup var force: ForceOption
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/locks", name)), connection)
+            try sendAndPrint(force.deletion("/locks", name), connection)
         }
     }
 }
@@ -261,9 +264,10 @@ struct SemaphoreSubcommand: LockKindSubcommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a semaphore; its holders lose their permits.")
         @Argument(help: "The semaphore.") var name: String
+        @OptionGroup var force: ForceOption
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/semaphores", name)), connection)
+            try sendAndPrint(force.deletion("/semaphores", name), connection)
         }
     }
 }
@@ -374,6 +378,15 @@ struct AcquireOptions: ParsableArguments {
         guard ttl == nil || lease == nil else {
             throw ValidationError("--ttl and --lease exclude each other")
         }
+    }
+}
+
+/// The option of the commands that take a lock from its holders.
+struct ForceOption: ParsableArguments {
+    @Flag(help: "Do not wait for the holders to stop.") var force: Bool = false
+
+    func deletion(_ collection: String, _ name: String) -> ParleyRequest {
+        ParleyRequest("DELETE", ParleyRequest.path(collection, name), query: force ? [("force", nil)] : [])
     }
 }
 

@@ -15,7 +15,7 @@ import Primitives
 struct LockedCommandOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "How long the lock, leadership or permits stay held after this program is killed.",
+            "How long the command may run without a renewal of the lock, leadership or permits.",
             valueName: "time"))
     var ttl = DurationArgument(.seconds(15))
     @Option(
@@ -27,10 +27,10 @@ struct LockedCommandOptions: ParsableArguments {
         help: ArgumentHelp(
             """
             The time from SIGTERM to SIGKILL when the command is stopped because the lock, leadership or \
-            permits were lost.
+            permits were lost. (default: a third of --ttl, at most 5s)
             """,
             valueName: "time"))
-    var grace = DurationArgument(.seconds(5))
+    var grace: DurationArgument?
     @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
 
     func check() throws {
@@ -39,7 +39,7 @@ struct LockedCommandOptions: ParsableArguments {
             throw ValidationError("--ttl must be from 1s to 24h")
         }
         if let wait, wait.span > .seconds(86_400) { throw ValidationError("--wait must be at most 24h") }
-        guard grace.span <= .seconds(3_600) else { throw ValidationError("--grace must be at most 1h") }
+        try validateGrace(grace)
     }
 
     /// The default owner name. It has a random suffix, because containers can share a host name and a process
@@ -53,6 +53,10 @@ struct LockedCommandOptions: ParsableArguments {
     }()
 }
 
+func validateGrace(_ grace: DurationArgument?) throws {
+    if let grace, grace.span > .seconds(3_600) { throw ValidationError("--grace must be at most 1h") }
+}
+
 /// A place in a lock's queue. A wait without a limit takes a new one whenever the server's limit has passed.
 struct LockWait {
     private static let serverLimit: Instant.TimeAmount = .seconds(86_400)
@@ -60,7 +64,7 @@ struct LockWait {
     private static let minElapsed: Instant.TimeAmount = .seconds(43_200)
 
     /// The idempotency key, which keeps the place across attempts.
-    let key: String = "run-" + String(UInt64.random(in: .min ... .max), radix: 36) + "-\(getpid())"
+    private(set) var key: String = LockWait.newKey()
     private let limit: Instant.TimeAmount?
     private let startedAt: Instant
 
@@ -70,6 +74,16 @@ struct LockWait {
     }
 
     var duration: Instant.TimeAmount { limit ?? Self.serverLimit }
+
+    private static func newKey() -> String {
+        "run-" + String(UInt64.random(in: .min ... .max), radix: 36) + "-\(getpid())"
+    }
+
+    /// Returns the `wait` for a new place in the queue, after the cluster has ended the last one.
+    mutating func requeue(at now: Instant) -> Instant.TimeAmount {
+        key = Self.newKey()
+        return limit.map { max(.zero, $0 - (now - startedAt)) } ?? Self.serverLimit
+    }
 
     /// Returns whether to queue again after the server has ended the wait.
     mutating func restart(at now: Instant) -> Bool {
@@ -90,10 +104,6 @@ struct LockedCommandRunner: ~Copyable {
     /// A separate client for acquire requests. Its timeout is short, so that the lease can be renewed and
     /// signals handled between attempts.
     private var acquireClient: ClusterClient<CurlTransport>
-
-    /// The lease's TTL. It is slightly longer than `--ttl`, so that if this program is killed, its command
-    /// stops before the lease expires.
-    private var leaseTimeToLive: Instant.TimeAmount { min(options.ttl.span + .seconds(1), .seconds(86_400)) }
 
     /// The environment variable that passes the lock's name to the command.
     private var variable: String {
@@ -123,7 +133,8 @@ struct LockedCommandRunner: ~Copyable {
     ) throws {
         let client = try connection.client()
         let shard = try client.forShard(of: ParleyRequest.path(kind.path, name))
-        let keepAlive = try KeepAlive(shard, timeToLive: options.ttl.span)
+        let timing: HoldTiming = HoldTiming(outlasting: options.ttl.span, grace: options.grace?.span)
+        let keepAlive = try KeepAlive(shard, timing: timing)
         var run = LockedCommandRunner(kind, name, query, options, keepAlive, try startReaper())
         let code = try run.run(childEndpoints: client.endpoints)
         if code != 0 { throw ExitCode(code) }
@@ -168,11 +179,17 @@ struct LockedCommandRunner: ~Copyable {
         let environment = ChildEnvironment(
             [(variable, name), ("PARLEY_FENCE", fence(token))], fencingToken: token,
             endpoints: childEndpoints)
+        let grace: Instant.TimeAmount = options.grace?.span ?? HoldTiming.defaultGrace
         let end = keepAlive.run(
-            options.command, environment: environment, grace: options.grace.span, reaper: reaper,
-            keeping: name
+            options.command, environment: environment, grace: grace, reaper: reaper, keeping: name
         ) { [kind, name] client throws(ClientError) in try client.renew(kind, name, token: token) }
         guard case .exited(let code) = end else {
+            // The successor of a broken lock need not wait for the lease to expire.
+            _ = try? keepAlive.client.renewing(within: .seconds(1)) { client throws(ClientError) in
+                var request: ParleyRequest = ParleyRequest("DELETE", ParleyRequest.path("/leases", lease))
+                request.isIdempotent = true
+                return try client.perform(request)
+            }
             throw CommandFailure(.lost, "\(name) was lost, and the command stopped")
         }
         release(lease)
@@ -181,7 +198,7 @@ struct LockedCommandRunner: ~Copyable {
 
     /// Creates the lock's lease and returns its ID.
     private mutating func grantLease() throws(CommandFailure) -> String {
-        let leaseOptions = LeaseOptions(timeToLive: leaseTimeToLive, name: "\(variable) \(name)")
+        let leaseOptions = LeaseOptions(timeToLive: keepAlive.timing.lifetime, name: "\(variable) \(name)")
         do throws(ClientError) {
             return try keepAlive.client.grant(leaseOptions).id
         } catch {
@@ -208,16 +225,19 @@ struct LockedCommandRunner: ~Copyable {
 
     private mutating func acquire(under lease: String) throws -> Acquisition {
         var wait: LockWait = LockWait(limit: options.wait?.span, at: Clock.now())
-        let query = query + [("lease", lease), ("wait", "\(wait.duration.milliseconds)ms")]
+        var duration: Instant.TimeAmount = wait.duration
         var index = 0
         while true {
             let startedAt = Clock.now()
             let endpoint = acquireClient.endpoints[index]
+            let query = self.query + [("lease", lease), ("wait", "\(duration.milliseconds)ms")]
             let response = try withClientErrors { () throws(ClientError) in
                 try acquireClient.acquire(kind, name, query: query, idempotencyKey: wait.key, at: endpoint)
             }
             switch response {
             case .held(let token, _): return .token(token)
+            case .inVain(let problem) where problem.code == "grant_ended":
+                duration = wait.requeue(at: Clock.now())
             case .inVain(let problem):
                 guard wait.restart(at: Clock.now()) else {
                     throw CommandFailure(.notAcquired, "\(name) is not available: \(problem)")
@@ -239,7 +259,7 @@ struct LockedCommandRunner: ~Copyable {
         do throws(ClientError) {
             _ = try keepAlive.client.revoke(lease: lease)
         } catch {
-            let ttl = DurationArgument(leaseTimeToLive).defaultValueDescription
+            let ttl = DurationArgument(keepAlive.timing.lifetime).defaultValueDescription
             let text =
                 """
                 parley: could not release \(name): \(error); it will be released when its lease expires, in \

@@ -40,9 +40,6 @@ struct JobRun: ~Copyable {
     /// How long to try to reach a node at startup. Once a node has responded, later outages are retried
     /// indefinitely.
     private static let connectTimeout = Instant.TimeAmount.seconds(30)
-    /// The time between SIGTERM and SIGKILL.
-    private static let gracePeriod = Instant.TimeAmount.seconds(5)
-    private static let heartbeatRetryDelay: Instant.TimeAmount = .milliseconds(200)
 
     private let job: String
     private let worker: String
@@ -95,10 +92,12 @@ struct JobRun: ~Copyable {
                 query: [("worker", worker), ("wait", "2s")],
                 headers: [("Idempotency-Key", key)])
             claim.isIdempotent = true
+            let requestedAt: Instant = Clock.now()
             guard let response = try sendWithRetries(claim) else { return 128 + (stopSignal ?? SIGTERM) }
             switch response.status {
-            case 200: try processPart(try ClaimedJobPart(response))
+            case 200: try processPart(try ClaimedJobPart(response), since: requestedAt)
             case 204: handleSignals()
+            case 409 where Problem(response).code == "grant_ended": handleSignals()
             default:
                 let problem = Problem(response)
                 guard problem.code == "job_finished" else { throw CommandFailure(.refused(problem)) }
@@ -161,8 +160,8 @@ struct JobRun: ~Copyable {
     }
 
     /// Runs the command for a part, and reports the result.
-    private mutating func processPart(_ part: ClaimedJobPart) throws {
-        let end = try runCommand(part)
+    private mutating func processPart(_ part: ClaimedJobPart, since requestedAt: Instant) throws {
+        let end = try runCommand(part, since: requestedAt)
         if stopSignal != nil {
             // Release this job part, so that another worker can claim it at once. If the request fails, the
             // claim expires by itself.
@@ -191,8 +190,16 @@ struct JobRun: ~Copyable {
     }
 
     /// Runs the command for one job part, and returns its termination status and output. Returns nil if
-    /// another worker completed the part or the job has finished.
-    private mutating func runCommand(_ part: ClaimedJobPart) throws -> (TerminationStatus, TailBuffer)? {
+    /// the claim was lost, another worker completed the part or the job has finished.
+    private mutating func runCommand(_ part: ClaimedJobPart, since requestedAt: Instant) throws
+        -> (TerminationStatus, TailBuffer)?
+    {
+        var clock: ClaimClock = ClaimClock(HoldTiming(lifetime: part.timeout), since: requestedAt)
+        while !clock.isConfirmed {
+            pause(until: clock.renewAt)
+            handleSignals()
+            guard stopSignal == nil, heartbeatIfDue(part, &clock) else { return nil }
+        }
         var process: TaskProcess
         do throws(SystemError) {
             process = try TaskProcess.start(
@@ -206,32 +213,39 @@ struct JobRun: ~Copyable {
             _ = try? client.perform(partRequest(part, "/release"))
             throw CommandFailure(.failure, "\(command[0]): \(error)")
         }
-        let interval = Instant.TimeAmount.milliseconds(Int(max(1, part.timeout.milliseconds / 3)))
-        var renewAt = Clock.now() + interval
+        process.command.deadline = clock.deadline
         var isLost = false
         while true {
-            pause(until: process.command.isStopping ? process.command.killAt : renewAt)
+            pause(until: isLost ? process.command.killAt : min(process.command.killAt, clock.renewAt))
             handleSignals()
             process.transferData()
             if let termination = process.command.poll() {
                 process.transferData()
                 return isLost ? nil : (termination, process.output)
             }
-            guard !process.command.isStopping else { continue }
-            if stopSignal == nil {
-                guard Clock.now() >= renewAt else { continue }
-                renewAt = Clock.now() + interval
-                // If the heartbeat gets no response, keep the command running: the next heartbeat may succeed
-                // in time.
-                let heartbeat: ParleyRequest = partRequest(part, "/heartbeat")
-                let response: ParleyResponse? = try? client.renewing(within: part.timeout - interval) {
-                    client throws(ClientError) in try client.perform(heartbeat)
-                }
-                if response == nil { renewAt = min(renewAt, Clock.now() + Self.heartbeatRetryDelay) }
-                guard response?.status == 409 else { continue }
-                isLost = true
+            guard !isLost else { continue }
+            isLost = !heartbeatIfDue(part, &clock)
+            process.command.deadline = clock.deadline
+            if !process.command.isStopping, isLost || stopSignal != nil {
+                process.command.stop(after: HoldTiming.defaultGrace)
             }
-            process.command.stop(after: Self.gracePeriod)
         }
+    }
+
+    /// Returns false if the claim is lost or may be lost.
+    private mutating func heartbeatIfDue(_ part: ClaimedJobPart, _ clock: inout ClaimClock) -> Bool {
+        let requestedAt: Instant = Clock.now()
+        if requestedAt >= clock.renewAt, requestedAt < clock.validUntil {
+            let heartbeat: ParleyRequest = partRequest(part, "/heartbeat")
+            let response: ParleyResponse? = try? client.renewing(within: clock.validUntil - requestedAt) {
+                client throws(ClientError) in try client.perform(heartbeat)
+            }
+            switch response?.status ?? 503 {
+            case 200: clock.recordHeartbeat(sentAt: requestedAt)
+            case 404, 409: return false
+            default: clock.retrySoon()
+            }
+        }
+        return Clock.now() < clock.validUntil
     }
 }

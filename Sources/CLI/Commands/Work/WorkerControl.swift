@@ -28,6 +28,9 @@ struct WorkerSettings: Sendable {
     var endpoints: [Endpoint]
     /// The exit codes after which a task is not retried.
     var finalExitCodes: [Int32] = []
+
+    /// The timing of the registration.
+    var timing: HoldTiming { HoldTiming(lifetime: timeToLive, grace: grace) }
 }
 
 /// Wakes a waiting thread.
@@ -53,8 +56,7 @@ final class WorkerControl: Sendable {
         var isStopping: Bool { graceEnd != .never }
         var failure: Failure?
         var code: Int32?
-        /// The time until which the worker is certain to be registered.
-        var registeredUntil = Instant.zero
+        var registeredAt: Instant = .zero
     }
 
     let settings: WorkerSettings
@@ -88,12 +90,14 @@ final class WorkerControl: Sendable {
     /// The fatal error, if any.
     var failure: Failure? { state.withLock { $0.failure } }
 
-    /// The time until which the worker is certain to be registered. Its claims on tasks end when the
-    /// registration expires.
-    var registeredUntil: Instant {
-        get { state.withLock { $0.registeredUntil } }
-        set { state.withLock { $0.registeredUntil = newValue } }
+    /// When the last successful registration was sent. The worker's claims end when that expires.
+    var registeredAt: Instant {
+        get { state.withLock { $0.registeredAt } }
+        set { state.withLock { $0.registeredAt = newValue } }
     }
+
+    /// When the registration counts as lost.
+    var registeredUntil: Instant { registeredAt + settings.timing.validity }
 
     /// Counts one task against the worker's task limit. Returns false if the thread must not claim another
     /// task.

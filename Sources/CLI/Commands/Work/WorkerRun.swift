@@ -25,7 +25,7 @@ struct WorkerRun: ~Copyable {
     private var isReplaced = false
 
     private var settings: WorkerSettings { control.settings }
-    private var interval: Instant.TimeAmount { .milliseconds(Int(settings.timeToLive.milliseconds / 3)) }
+    private var interval: Instant.TimeAmount { settings.timing.renewalInterval }
 
     /// Works until a signal arrives or no work is left, and returns the exit code.
     static func run(
@@ -119,7 +119,7 @@ struct WorkerRun: ~Copyable {
         }
         if registration.isNew { lease = registration.lease }
         isReplaced = registration.lease != lease
-        control.registeredUntil = requestedAt + settings.timeToLive
+        control.registeredAt = requestedAt
         renewAt = requestedAt + interval
         return registration.isNew
     }
@@ -148,7 +148,12 @@ struct WorkerRun: ~Copyable {
     private mutating func deregister() {
         guard !isReplaced else { return }
         do throws(ClientError) {
-            try client.remove(worker: settings.name)
+            // The name may belong to a successor by now, but the lease cannot.
+            var request: ParleyRequest = ParleyRequest("DELETE", ParleyRequest.path("/leases", lease))
+            request.isIdempotent = true
+            let response: ParleyResponse = try client.perform(request)
+            // A user may lack the permission for the lease.
+            if response.status >= 300, response.status != 404 { try client.remove(worker: settings.name) }
         } catch {
             Terminal.write(
                 """

@@ -128,14 +128,14 @@ struct WorkerSlot: ~Copyable {
     /// Runs the command and reports the outcome. Returns its shell exit code, or nil if it did not run to
     /// completion.
     private mutating func work(on task: TaskClaim, since requestedAt: Instant) -> Int32? {
-        var claimState = Claim(task, since: requestedAt)
+        var claimState = Claim(task, since: requestedAt, grace: settings.grace)
         while true {
             if let reason = heartbeatIfDue(&claimState) {
                 log("the claim on task \(task.id) was lost: \(reason)")
                 return ExitStatus.lost.rawValue
             }
-            if claimState.isConfirmed { break }
-            pause(until: claimState.renewAt)
+            if claimState.clock.isConfirmed { break }
+            pause(until: claimState.clock.renewAt)
             if control.isStopping {
                 _ = report(.release, of: task)
                 return nil
@@ -163,26 +163,35 @@ struct WorkerSlot: ~Copyable {
     private mutating func supervise(_ process: inout TaskProcess, _ claimState: inout Claim) -> Int32? {
         let task = claimState.task
         var isLost = false
+        process.command.deadline = deadline(of: claimState)
         var termination = process.command.poll()
         while termination == nil {
             let stopAt: Instant = process.command.isStopping ? process.command.killAt : control.graceEnd
-            let next: Instant = isLost ? stopAt : min(stopAt, claimState.renewAt, claimState.deadline)
+            let next: Instant =
+                isLost ? stopAt : min(stopAt, claimState.clock.renewAt, validUntil(of: claimState))
             // Check the command at least once a second, because the main thread, which relays SIGCHLD, may be
             // blocked in a request.
             pause(until: min(next, Clock.now() + .seconds(1)))
             process.transferData()
             termination = process.command.poll()
             guard termination == nil, !isLost else { continue }
-            if let reason = heartbeatIfDue(&claimState) {
-                log("the claim on task \(task.id) was lost: \(reason)")
-                isLost = true
-            }
+            let loss: String? = heartbeatIfDue(&claimState)
+            isLost = loss != nil
+            process.command.deadline = deadline(of: claimState)
             if !process.command.isStopping, isLost || control.graceEnd <= Clock.now() {
                 process.command.stop(after: settings.grace)
             }
+            if let loss { log("the claim on task \(task.id) was lost: \(loss)") }
         }
         process.transferData()
-        guard let termination, !isLost else { return ExitStatus.lost.rawValue }
+        guard let termination, !isLost else {
+            // The task of a removed worker need not wait for its claim to expire.
+            if claimState.wasRejected {
+                let key: String = newIdempotencyKey()
+                try? client.report(.release, of: task, idempotencyKey: key)
+            }
+            return ExitStatus.lost.rawValue
+        }
         // A service manager may signal the commands along with the worker.
         if process.command.isStopping || control.isStopping && termination.shellExitCode == 128 + SIGTERM {
             _ = report(.release, of: task)
@@ -211,55 +220,59 @@ struct WorkerSlot: ~Copyable {
     /// The local view of a task's claim.
     private struct Claim {
         let task: TaskClaim
-        /// The time of the next heartbeat.
-        var renewAt: Instant
-        /// The time until which the claim is certain not to have expired, or when to give up confirming it.
-        var validUntil: Instant
-        /// False until the first heartbeat if the claim is provisional, or a long poll hides its age.
-        var isConfirmed: Bool = true
-        /// When the attempt reaches its time limit.
-        let deadline: Instant
-        var interval: Instant.TimeAmount {
-            min(.milliseconds(Int(task.timeout.milliseconds / 3)), .seconds(10))
-        }
+        var clock: ClaimClock
+        /// When the time limit asks the command to stop, and when it must have ended.
+        let limit: (stopAt: Instant, deadline: Instant)
+        var wasRejected: Bool = false
 
-        init(_ task: TaskClaim, since requestedAt: Instant) {
+        init(_ task: TaskClaim, since requestedAt: Instant, grace: Instant.TimeAmount) {
             self.task = task
-            deadline = task.timeLimit.map { Clock.now() + $0 } ?? .never
-            (renewAt, validUntil) = (requestedAt, requestedAt + task.timeout)
-            renewAt = requestedAt + interval
-            let now: Instant = Clock.now()
-            guard task.needsIsolation || now >= renewAt else { return }
-            isConfirmed = false
-            renewAt = now
-            validUntil = now + task.timeout
+            clock = ClaimClock(
+                HoldTiming(lifetime: task.timeout, grace: grace), since: requestedAt,
+                isProvisional: task.needsIsolation)
+            if let timeLimit = task.timeLimit {
+                let timing: HoldTiming = HoldTiming(lifetime: timeLimit, grace: grace)
+                limit = (Clock.now() + timing.validity, Clock.now() + timing.deadline)
+            } else {
+                limit = (.never, .never)
+            }
         }
+    }
+
+    /// Returns when a claim counts as lost.
+    private func validUntil(of claim: Claim) -> Instant {
+        min(claim.clock.validUntil, claim.limit.stopAt, control.registeredUntil)
+    }
+
+    /// Returns when a claim's command must have ended.
+    private func deadline(of claim: Claim) -> Instant {
+        min(claim.clock.deadline, claim.limit.deadline, control.registeredAt + settings.timing.deadline)
     }
 
     /// Sends a heartbeat if one is due. Returns the reason if the claim is lost or may be lost.
     private mutating func heartbeatIfDue(_ claimState: inout Claim) -> String? {
         let requestedAt = Clock.now()
-        if requestedAt >= claimState.deadline { return "it reached its time limit" }
+        let (task, end): (TaskClaim, Instant) = (claimState.task, validUntil(of: claimState))
         var reason = "no heartbeat reached a node in time"
         // The claim may already have expired, for example while the machine was suspended. Report it as lost
         // at once instead of waiting for the cluster.
-        if requestedAt >= claimState.validUntil { return reason }
-        if requestedAt >= claimState.renewAt {
+        if requestedAt < end, requestedAt >= claimState.clock.renewAt {
             do throws(ClientError) {
-                let end: Instant = min(claimState.validUntil, claimState.deadline, control.registeredUntil)
                 try client.renewing(within: end - requestedAt) { client throws(ClientError) in
-                    try client.report(.heartbeat, of: claimState.task, idempotencyKey: "")
+                    try client.report(.heartbeat, of: task, idempotencyKey: "")
                 }
-                claimState.validUntil = requestedAt + claimState.task.timeout
-                claimState.renewAt = requestedAt + claimState.interval
-                claimState.isConfirmed = true
+                claimState.clock.recordHeartbeat(sentAt: requestedAt)
             } catch {
-                if case .refused(let problem) = error, problem.status != 429 { return "\(problem)" }
+                if case .refused(let problem) = error, problem.status != 429 {
+                    claimState.wasRejected = true
+                    return "\(problem)"
+                }
                 reason = "\(error)"
-                claimState.renewAt = Clock.now() + .milliseconds(200)
+                claimState.clock.retrySoon()
             }
         }
-        return Clock.now() < min(claimState.validUntil, control.registeredUntil) ? nil : reason
+        if Clock.now() >= claimState.limit.stopAt { return "it reached its time limit" }
+        return Clock.now() < validUntil(of: claimState) ? nil : reason
     }
 
     /// Reports a task's outcome, retrying until a node accepts it. Returns false if it is rejected or the

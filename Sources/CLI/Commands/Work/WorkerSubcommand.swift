@@ -29,7 +29,8 @@ struct WorkerSubcommand: ParsableCommand, ListedResource {
                 While the command runs, the claim is renewed through any available node, so it survives \
                 the failure of a node, including the leader. If the claim is lost, because no heartbeat \
                 succeeded in time or the task was cancelled, the command gets SIGTERM, then SIGKILL after \
-                --grace. On SIGTERM or SIGINT, commands get --grace to finish. The others are then \
+                --grace, or sooner if the claim would end first. Its background processes end with it. \
+                On SIGTERM or SIGINT, commands get --grace to finish. The others are then \
                 stopped in the same way, and their tasks are \
                 released without counting an attempt. If this program is killed, its commands are \
                 terminated too, and its tasks are reassigned after --ttl.

@@ -1,3 +1,5 @@
+import Primitives
+
 extension AsyncParley {
     /// A lease that is renewed in the background.
     public struct Lease: Sendable {
@@ -15,20 +17,22 @@ extension AsyncParley {
     public func withLease<Output: Sendable>(
         ttl: Duration = .seconds(15), _ body: @escaping @Sendable (Lease) async throws -> Output
     ) async throws -> Output {
-        try await withGrantedLease(ttl: ttl) { lease in try await lease.renewal.run { try await body(lease) }
+        try await withGrantedLease(HoldTiming(lifetime: ttl.span)) { lease in
+            try await lease.renewal.run { try await body(lease) }
         }
     }
 
     /// Grants a lease and revokes it after `body`, which must renew it.
-    func withGrantedLease<Output>(ttl: Duration, _ body: (Lease) async throws -> Output) async throws
+    func withGrantedLease<Output>(_ timing: HoldTiming, _ body: (Lease) async throws -> Output) async throws
         -> Output
     {
+        let ttl: Duration = timing.lifetime.duration
         let sentAt = ContinuousClock.now
         let id = try await sender.send(ParleyRequest("POST", "/leases", query: [("ttl", ttl.parameter)]))
             .object().text("id")
         let path = ParleyRequest.path("/leases", id)
         let renewal = Renewal(
-            of: "the lease \(id)", .idempotentPost(path + "/renew"), sender, ttl: ttl, sentAt: sentAt)
+            of: "the lease \(id)", .idempotentPost(path + "/renew"), sender, timing: timing, sentAt: sentAt)
         // A separate task also runs if this one is cancelled. If it fails, the lease expires.
         func revoke() -> Task<Void, Never> {
             Task {

@@ -14,7 +14,8 @@ extension AsyncParley {
     }
 
     /// Acquires a lock, renews it while `body` runs, and then releases it. If the lock is lost, this cancels
-    /// `body` and throws ``LostError``.
+    /// `body` and throws ``LostError``. After `ttl` without a renewal, `body` has a third of `ttl`, and at
+    /// most 5 s, to stop before another client can get the lock.
     ///
     /// The call is rejected with `lock_held` after `wait`; nil waits until the task is cancelled. A `shared`
     /// lock excludes only holders that are not shared.
@@ -45,6 +46,7 @@ struct LockHolder: Sendable {
     /// The server's limit for one request.
     private static let maxWait = Duration.seconds(86_400)
 
+    private var timing: HoldTiming { HoldTiming(outlasting: ttl.span) }
     private var path: String { ParleyRequest.path(kind.path, name) }
     private var resource: String {
         "the \(kind == .lock ? "lock" : "leadership of") \(name.debugDescription)"
@@ -58,7 +60,7 @@ struct LockHolder: Sendable {
         var (hasConnected, wasAcquired) = (false, false)
         while true {
             do {
-                return try await shard.withGrantedLease(ttl: ttl) { lease in
+                return try await shard.withGrantedLease(timing) { lease in
                     hasConnected = true
                     let remaining = wait.map { max(.zero, $0 - (.now - start)) } ?? Self.maxWait
                     let lock = try await acquire(
@@ -79,7 +81,7 @@ struct LockHolder: Sendable {
     private static func mayQueueAgain(after error: any Error) -> Bool {
         guard let error = error as? ClientError else { return error is AsyncParley.LostError }
         return error.isTemporary
-            || ["lease_not_found", "lock_held", "election_lost"].contains(
+            || ["lease_not_found", "lock_held", "election_lost", "grant_ended"].contains(
                 error.rejectionCode)
     }
 
@@ -108,7 +110,7 @@ struct LockHolder: Sendable {
         fenced.fences.append("\(path.dropFirst())=\(token)")
         // Renewing the lock renews its lease, and also detects that the lock was broken.
         let renewal = Renewal(
-            of: resource, .idempotentPost(path + "/renew", token: token), sender, ttl: ttl,
+            of: resource, .idempotentPost(path + "/renew", token: token), sender, timing: timing,
             sentAt: lease.renewal.sentAt)
         return AsyncParley.Lock(token: token, fenced: fenced, renewal: renewal)
     }

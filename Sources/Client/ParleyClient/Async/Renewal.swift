@@ -1,3 +1,4 @@
+import Primitives
 import Synchronization
 
 /// Keeps a lease, a lock or a task's claim alive while a closure runs, and cancels the closure if it is lost.
@@ -10,18 +11,19 @@ final class Renewal: Sendable {
     private let interval: Duration
     /// Less than the TTL, to allow for clock drift and for the closure to stop.
     private let validity: Duration
-    /// When a task's attempt ends despite renewals.
+    /// When a task's handler must stop despite renewals.
     private let deadline: ContinuousClock.Instant?
     private let state: Mutex<(sentAt: ContinuousClock.Instant, loss: AsyncParley.LostError?, hasEnded: Bool)>
 
     init(
-        of resource: String, _ request: ParleyRequest, _ sender: RequestSender, ttl: Duration,
-        sentAt: ContinuousClock.Instant, timeLimit: Duration? = nil
+        of resource: String, _ request: ParleyRequest, _ sender: RequestSender, timing: HoldTiming,
+        sentAt: ContinuousClock.Instant, timeLimit: Instant.TimeAmount? = nil
     ) {
-        deadline = timeLimit.map { .now + $0 }
+        deadline = timeLimit.map { .now + HoldTiming(lifetime: $0).validity.duration }
         (self.resource, self.request, self.sender) = (resource, request, sender)
         // The cap limits how long a broken lock or a cancelled task goes unnoticed.
-        (interval, validity) = (min(ttl / 4, .seconds(5)), ttl * 0.9)
+        interval = min(timing.renewalInterval.duration, .seconds(5))
+        validity = timing.validity.duration
         state = Mutex((sentAt, nil, false))
     }
 
@@ -60,6 +62,7 @@ final class Renewal: Sendable {
         let renewing = Task(executorPreference: TransferThread.shared) { [self] in
             await renewUntilLost()
             work.cancel()
+            await renewWhileStopping()
         }
         let result = await withTaskCancellationHandler {
             await work.result
@@ -87,6 +90,15 @@ final class Renewal: Sendable {
             state.withLock {
                 $0.loss = $0.loss ?? error as? AsyncParley.LostError ?? .init(resource, cause: "\(error)")
             }
+        }
+    }
+
+    /// Keeps a successor waiting for a closure that is slow to stop, if the cluster can still be reached.
+    private func renewWhileStopping() async {
+        while !Task.isCancelled {
+            let start: ContinuousClock.Instant = .now
+            guard (try? await renew(until: start + validity)) != nil else { return }
+            try? await TransferThread.shared.sleep(until: start + interval)
         }
     }
 

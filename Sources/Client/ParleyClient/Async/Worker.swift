@@ -94,6 +94,8 @@ private struct TaskRunner: Sendable {
                 if isDisconnected { await sender.report(.restored(response.endpoint.url)) }
                 (hasConnected, isDisconnected) = (true, false)
                 if response.status != 204 { try await run(TaskClaim(response), sentAt: sentAt) }
+            } catch ClientError.refused(let problem) where problem.code == "grant_ended" {
+                continue
             } catch let error as ClientError where hasConnected && error.isTemporary {
                 if !isDisconnected { await sender.report(.lost("\(error)")) }
                 isDisconnected = true
@@ -116,8 +118,8 @@ private struct TaskRunner: Sendable {
         }
         defer { if claim.needsIsolation { isolation.finishIsolatedTask() } }
         let renewal = Renewal(
-            of: "the task \(claim.id)", request("/heartbeat"), sender, ttl: ttl, sentAt: sentAt,
-            timeLimit: claim.timeLimit?.duration)
+            of: "the task \(claim.id)", request("/heartbeat"), sender,
+            timing: HoldTiming(lifetime: claim.timeout), sentAt: sentAt, timeLimit: claim.timeLimit)
         do { try await renewal.confirm(isProvisional: claim.needsIsolation) } catch {
             // The handler has not run, so the attempt must not count.
             return try await report(request("/release"), until: sentAt + ttl)
@@ -136,7 +138,7 @@ private struct TaskRunner: Sendable {
         } catch {
             // The cluster fails the attempt itself.
             if renewal.hasReachedTimeLimit { return }
-            // If the claim was lost, the cluster rejects this report.
+            // If the claim has ended, the cluster rejects this report.
             outcome =
                 Task.isCancelled && error is CancellationError
                 ? request("/release")

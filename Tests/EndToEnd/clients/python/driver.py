@@ -5,10 +5,11 @@ import json
 import math
 import sys
 import threading
+import time
 from base64 import b64decode, b64encode
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import asynccontextmanager, contextmanager
 from typing import Any
 
 import parley
@@ -123,10 +124,31 @@ def working(request: Fields, claim: parley.Claim) -> Iterator[float]:
         raise ValueError("the payload asks for a failure")
 
 
+@asynccontextmanager
+async def stopping_async(request: Fields) -> AsyncIterator[None]:
+    try:
+        yield
+    finally:
+        if "stop_ms" in request:
+            await asyncio.sleep(request["stop_ms"] / 1000)
+            emit(request, event={"stopped": True})
+
+
+@contextmanager
+def stopping(request: Fields) -> Iterator[None]:
+    try:
+        yield
+    finally:
+        if "stop_ms" in request:
+            time.sleep(request["stop_ms"] / 1000)
+            emit(request, event={"stopped": True})
+
+
 async def run_async(client: parley.AsyncClient, request: Fields) -> object:
     async def handle(claim: parley.Claim) -> object:
-        with working(request, claim) as seconds:
-            await asyncio.sleep(seconds)
+        async with stopping_async(request):
+            with working(request, claim) as seconds:
+                await asyncio.sleep(seconds)
         return bytes(200_000) if claim.payload.get("large") else 1
 
     match request["op"]:
@@ -136,7 +158,7 @@ async def run_async(client: parley.AsyncClient, request: Fields) -> object:
             async for value in begin(client, request):
                 report(request, value)
         case "lease" | "lock" | "elect" | "register":
-            async with begin(client, request) as hold:
+            async with begin(client, request) as hold, stopping_async(request):
                 report(request, hold)
                 await asyncio.Event().wait()
         case "list":
@@ -150,7 +172,7 @@ async def run_async(client: parley.AsyncClient, request: Fields) -> object:
 
 def run_sync(client: parley.Client, request: Fields) -> object:
     def handle(claim: parley.Claim) -> object:
-        with working(request, claim) as seconds:
+        with stopping(request), working(request, claim) as seconds:
             claim.sleep(seconds)
         return bytes(200_000) if claim.payload.get("large") else 1
 
@@ -161,7 +183,7 @@ def run_sync(client: parley.Client, request: Fields) -> object:
             for value in begin(client, request):
                 report(request, value)
         case "lease" | "lock" | "elect":
-            with begin(client, request) as hold:
+            with begin(client, request) as hold, stopping(request):
                 report(request, hold)
                 hold.sleep(math.inf)
         case "list":

@@ -174,6 +174,8 @@ class Client:
                 with suppress(Exception):
                     await asyncio.wait_for(asyncio.wrap_future(call), HANDLER_GRACE)
                 raise
+            finally:
+                claim._is_running = not call.done()
 
         try:
             worker = self._client._worker(kinds, in_thread, name)

@@ -14,8 +14,9 @@ from ._errors import APIError, LostError, ParleyError, UnavailableError
 from ._retry import is_transient
 from ._transport import Request, Transport
 
-# The rest of the TTL allows for clock drift, and gives the holder time to stop.
-_TRUSTED_SHARE = 0.9
+# The time for a holder to stop before its successor can start.
+_GRACE = 5.0
+_MAX_TTL = 86400.0
 # Renewals also detect a broken lock or a cancelled task, so a long TTL must not make them rare.
 _MAX_RENEWAL_INTERVAL = 5.0
 
@@ -27,12 +28,25 @@ def now() -> float:
     return time.monotonic()
 
 
+def validity_within(lifetime: float) -> float:
+    """The time until a loss. The rest gives the holder time to stop, and allows for clock drift."""
+    return lifetime - min(_GRACE + 0.25 + lifetime / 1000, lifetime * 0.15)
+
+
+def outlasting(ttl: float) -> tuple[float, float]:
+    """Returns a lifetime that adds the time to stop to `ttl`, and the time until a loss."""
+    reserve = min(ttl / 3, _GRACE) + 0.5 + ttl / 1000
+    lifetime = min(ttl + reserve, max(ttl, _MAX_TTL))
+    return lifetime, lifetime - reserve
+
+
 class Hold:
     """A resource that is renewed in the background. Any thread may use it."""
 
-    def __init__(self, description: str, ttl: float, sent_at: float) -> None:
+    def __init__(self, description: str, validity: float, sent_at: float) -> None:
         self._description = description
-        self._ttl = ttl
+        self._validity = validity
+        self._interval = min(validity * 0.3, _MAX_RENEWAL_INTERVAL)
         # When the last successful grant or renewal was sent. The cluster's timer started later.
         self._sent_at = sent_at
         self._deadline = math.inf
@@ -65,11 +79,11 @@ class Hold:
 
     @property
     def _remaining(self) -> float:
-        return min(self._sent_at + self._ttl * _TRUSTED_SHARE, self._deadline) - now()
+        return min(self._sent_at + self._validity, self._deadline) - now()
 
     @property
     def _until_renewal(self) -> float:
-        return min(self._sent_at + min(self._ttl / 4, _MAX_RENEWAL_INTERVAL), self._deadline) - now()
+        return min(self._sent_at + self._interval, self._deadline) - now()
 
     def _end(self, reason: str) -> None:
         self._reason = self._reason or reason
@@ -79,8 +93,8 @@ class Hold:
 class Lease(Hold):
     """A lease. Pass its `id` to `put` to attach a key."""
 
-    def __init__(self, lease_id: str, ttl: float, sent_at: float) -> None:
-        super().__init__(f"the lease {lease_id}", ttl, sent_at)
+    def __init__(self, lease_id: str, validity: float, sent_at: float) -> None:
+        super().__init__(f"the lease {lease_id}", validity, sent_at)
         self.id = lease_id
 
 
@@ -88,7 +102,7 @@ class Lock(Hold):
     """A lock, or the leadership of an election. Pass it as a write's `fence` to send its fencing `token`."""
 
     def __init__(self, kind: str, name: str, token: int, lease: Lease) -> None:
-        super().__init__(f"the {kind} {name!r}", lease._ttl, lease._sent_at)
+        super().__init__(f"the {kind} {name!r}", lease._validity, lease._sent_at)
         self.name = name
         self.token = token
         self._fence = f"{'' if kind == 'lock' else 'elections/'}{segment(name)}:{token}"
@@ -98,7 +112,7 @@ class Claim(Hold):
     """A task that this worker has claimed. `attempt` starts at 1."""
 
     def __init__(self, fields: JSONObject, sent_at: float) -> None:
-        super().__init__(f"the task {fields['id']}", fields["timeout_ms"] / 1000, sent_at)
+        super().__init__(f"the task {fields['id']}", validity_within(fields["timeout_ms"] / 1000), sent_at)
         self.id: str = fields["id"]
         self.kind: str = fields["kind"]
         self.payload: Any = fields.get("payload")
@@ -107,7 +121,10 @@ class Claim(Hold):
         self.traceparent: str | None = fields.get("traceparent")
         self._needs_isolation: bool = fields.get("isolate", False)
         self._is_provisional = self._needs_isolation
-        self._deadline = now() + fields.get("time_limit_ms", math.inf) / 1000
+        if "time_limit_ms" in fields:
+            self._deadline = now() + validity_within(fields["time_limit_ms"] / 1000)
+        # Whether a thread that could not be stopped still runs the handler.
+        self._is_running = False
 
 
 @asynccontextmanager
@@ -142,7 +159,7 @@ async def _confirm(transport: Transport, hold: Hold, request: Request) -> None:
             break
         sent_at = now()
         try:
-            await transport.send(request, timeout=min(hold._ttl * _TRUSTED_SHARE, transport.timeout))
+            await transport.send(request, timeout=min(hold._validity, transport.timeout))
         except APIError as error:
             if error.status not in (404, 409):
                 raise
@@ -155,7 +172,7 @@ async def _confirm(transport: Transport, hold: Hold, request: Request) -> None:
 
 async def _renew(transport: Transport, hold: Hold, request: Request, on_loss: Callable[[], None]) -> None:
     while not hold.lost:
-        await asyncio.sleep(max(hold._until_renewal, min(0.05, hold._ttl / 20)))
+        await asyncio.sleep(max(hold._until_renewal, min(0.05, hold._validity / 20)))
         sent_at = now()
         if hold.lost:
             break
@@ -169,3 +186,13 @@ async def _renew(transport: Transport, hold: Hold, request: Request, on_loss: Ca
         else:
             hold._sent_at = sent_at
     on_loss()
+    # Keep a successor waiting for a block that is slow to stop, if the cluster can still be reached.
+    while True:
+        try:
+            await transport.send(request, timeout=hold._validity)
+        except UnavailableError:
+            pass
+        except ParleyError as error:
+            if not (isinstance(error, APIError) and is_transient(error)):
+                return
+        await asyncio.sleep(hold._interval)

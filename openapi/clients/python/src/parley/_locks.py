@@ -9,18 +9,18 @@ from typing import Literal
 
 from ._encoding import duration, segment
 from ._errors import APIError, LostError, OutcomeUnknownError, ParleyError, UnavailableError
-from ._holds import Lease, Lock, now, renewing
+from ._holds import Lease, Lock, now, outlasting, renewing, validity_within
 from ._transport import POLL_SECONDS, Query, Request, Transport
 
 logger = logging.getLogger("parley")
 _MAX_SERVER_WAIT = 86400.0
-_WAIT_ENDED = ("lease_not_found", "lock_held", "election_lost")
+_WAIT_ENDED = ("lease_not_found", "lock_held", "election_lost", "grant_ended")
 
 
 @asynccontextmanager
 async def hold_lease(transport: Transport, ttl: float, *, interrupt: bool) -> AsyncGenerator[Lease, None]:
     async with (
-        _granted(transport, "/leases", ttl) as lease,
+        _granted(transport, "/leases", ttl, validity_within(ttl)) as lease,
         renewing(transport, lease, f"/leases/{lease.id}/renew", interrupt=interrupt),
     ):
         yield lease
@@ -48,7 +48,7 @@ async def hold_lock(
     while True:
         async with AsyncExitStack() as stack:
             try:
-                lease = await stack.enter_async_context(_granted(transport, leases, ttl))
+                lease = await stack.enter_async_context(_granted(transport, leases, *outlasting(ttl)))
             except (UnavailableError, OutcomeUnknownError) as error:
                 # A failure of the first request may mean wrong settings.
                 if not has_connected or now() >= end:
@@ -104,10 +104,12 @@ async def _leases_path(transport: Transport, lock_path: str) -> str:
 
 
 @asynccontextmanager
-async def _granted(transport: Transport, leases: str, ttl: float) -> AsyncGenerator[Lease, None]:
+async def _granted(
+    transport: Transport, leases: str, ttl: float, validity: float
+) -> AsyncGenerator[Lease, None]:
     sent_at = now()
     response = await transport.send(Request("POST", leases, {"ttl": duration(ttl)}))
-    lease = Lease(response.json["id"], ttl, sent_at)
+    lease = Lease(response.json["id"], validity, sent_at)
     try:
         yield lease
     finally:
@@ -117,7 +119,7 @@ async def _granted(transport: Transport, leases: str, ttl: float) -> AsyncGenera
 async def _revoke(transport: Transport, leases: str, lease: Lease) -> None:
     try:
         await transport.send(
-            Request("DELETE", f"{leases}/{lease.id}"), timeout=min(lease._ttl, transport.timeout)
+            Request("DELETE", f"{leases}/{lease.id}"), timeout=min(lease._validity, transport.timeout)
         )
     except ParleyError as error:
         if not (isinstance(error, APIError) and error.code == "lease_not_found"):

@@ -141,6 +141,8 @@ class Worker:
                 Request("POST", "/tasks/claim", self._query, wait=POLL_SECONDS, prefer=CLAIM_PREFERENCE)
             )
         except (APIError, UnavailableError, OutcomeUnknownError) as error:
+            if isinstance(error, APIError) and error.code == "grant_ended":
+                return None
             if isinstance(error, APIError) and not is_transient(error):
                 raise
             logger.warning("cannot claim a task, retrying: %s", error)
@@ -158,8 +160,9 @@ class Worker:
             ):
                 report = await self._run_handler(claim)
         except asyncio.CancelledError:
-            with suppress(ParleyError):  # The claim then expires.
-                await self._transport.send(_report(claim, "release"))
+            if not claim._is_running:
+                with suppress(ParleyError):  # The claim then expires.
+                    await self._transport.send(_report(claim, "release"))
             raise
         finally:
             if claim._needs_isolation:
