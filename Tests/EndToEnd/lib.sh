@@ -9,7 +9,7 @@ export PARLEY_THREADS=${PARLEY_THREADS:-4}
 PORT=${PORT:-17071}
 WORK=$(mktemp -d "${TMPDIR:-/tmp}/parley-e2e.XXXXXX")
 # The developer's current context must not send commands to a real cluster.
-export XDG_CONFIG_HOME=$WORK/config
+export XDG_CONFIG_HOME=$WORK/config XDG_STATE_HOME=$WORK/state
 NODES="1 2 3"
 # shellcheck disable=SC2034 # for the scripts that source this file
 NEWEST_LEVEL=6

@@ -48,7 +48,7 @@ parley revert --prefix a/ --to "$time" --dry-run >plan
 same "a dry run counts the changes" "305 to add, 306 to change, 200 to delete" "$(tail -1 plan)"
 same "and lists them" 3 "$(grep -cxE '\+ a/deleted/7.old|~ a/changed/7.old|- a/new/7.new' plan)"
 check "without a terminal, a revert needs --yes" rejects 2 --yes revert --prefix a/ --to "$time"
-check "an empty prefix is rejected" rejects 2 --all revert --prefix '' --to "$time" --yes
+check "an empty prefix is rejected" rejects 2 'is empty' revert --prefix '' --to "$time" --yes
 check "so is a future time" rejects 1 "is in the future" revert --prefix a/ --to 2999-01-01T00:00:00Z --yes
 check "a future revision" rejects 1 "is in the future" revert --prefix a/ --to 999999 --yes
 check "and a malformed time" rejects 2 "--to yesterday is neither" revert --prefix a/ --to yesterday --yes
@@ -135,6 +135,38 @@ same "and revert all shards" "$sharded" "$(contents --ns carts)"
 damage_shards
 parley auth bootstrap --token-file root.token >/dev/null
 admin() { parley "$@" --token-file root.token; }
+
+# A quota interrupts the revert after it has restored the small keys, which take other requests than the large one.
+for source in history backup compacted; do
+    lines "$source/" 4 old | parley import - >/dev/null
+    head -c 300000 large | put "$source/large" --data-binary @-
+    again=(revert --prefix "$source/" --yes --to "$(instant)")
+    if [ $source != history ]; then
+        parley backup "$source.parley" >/dev/null
+        again=(revert --prefix "$source/" --yes --from "$source.parley")
+    fi
+    parley delete --prefix "$source/" >/dev/null
+    admin quota set "$source/" --bytes 10000 >/dev/null
+    check "a revert from the $source fails halfway" rejects 1 incomplete "${again[@]}"
+    admin quota delete "$source/" >/dev/null
+    put "$source/0" -d newer
+    put "$source/new" -d newer
+    same "after it has restored a key" old "$(parley get "$source/1")"
+    parley delete "$source/1" >/dev/null
+    expected="0 2 3 large new"
+    if [ $source = compacted ]; then
+        parley compact --keep 1 >/dev/null
+        put outside -d kept
+        parley compact --keep 1 >/dev/null
+        expected="0 2 3 new"
+    fi
+    check "its repetition reports the later writes" rejects 4 "after the revert began" "${again[@]}"
+    same "and keeps them" "$expected newer" \
+        "$(get "$P/kv?prefix=$source/&keys" | jq -r '.items[].key' | cut -d/ -f2 | xargs) $(parley get "$source/0")"
+    parley "${again[@]}" >/dev/null
+    same "but a new revert includes them" oldold "$(get "$P/kv/$source/{0,1}")"
+done
+
 admin auth enable >/dev/null
 admin role set clerk --allow 'read,write=carts/kv:1*' --allow 'read=carts/kv:2*' >/dev/null
 admin user set clerk --role clerk >/dev/null

@@ -17,7 +17,8 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
 
             Lists the keys to add (+), change (~) and delete (-), and asks before it writes. Keys that have \
             or had a lease are skipped (!). A key that another client changes meanwhile is kept and listed \
-            as a conflict, and the exit code is 4. The changes are not atomic; repeat an interrupted command.
+            as a conflict, and the exit code is 4. The changes are not atomic. Repeat an interrupted command \
+            on the same machine; it keeps what was written since its first run began.
             """)
 
     private typealias Keys = [(key: [UInt8], version: KeyVersion)]
@@ -39,14 +40,14 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
                 throw CommandFailure.usage("--identity needs --from")
             }
             _ = try readOptions.historyIDs(in: nil)
-            return try options.run(backup: nil)
+            return try options.run(from: nil, backup: nil)
         }
         guard let time = revision == nil ? RestoreTime(options.to ?? "latest") : .latest else {
             throw CommandFailure.usage(
                 "--to takes a revision, latest, or a time such as 2026-11-22T10:00:00Z")
         }
         let repository: BackupRepository = try readOptions.repository(from)
-        try options.run { namespace, spansShards throws(CommandFailure) in
+        try options.run(from: from) { namespace, spansShards throws(CommandFailure) in
             var backups: RecentBackups = RecentBackups(namespace: namespace, at: time)
             // Without --to, a flush would back up the very mistake that is to be undone.
             let hasTarget: Bool = time != .latest || revision != nil

@@ -27,8 +27,6 @@ package struct RevertOptions: ParsableArguments {
 
     package func validate() throws {
         guard (prefix != nil) != all else { throw ValidationError("specify either --prefix or --all") }
-        // An unset shell variable must not revert every key.
-        if prefix == "" { throw ValidationError("--prefix is empty; use --all to revert every key") }
     }
 
     package func liveGroups() throws(CommandFailure) -> LiveGroups {
@@ -52,34 +50,41 @@ package struct RevertOptions: ParsableArguments {
         return RestoreSession.flushBackups(of: namespace, restoring: target, with: client)
     }
 
-    /// Reverts from the backup if there is one, and otherwise from the history.
-    package func run(backup: BackupReader?) throws(CommandFailure) {
+    /// Reverts from the backup at `source` if there is one, and otherwise from the history.
+    package func run(from source: String?, backup: BackupReader?) throws(CommandFailure) {
         guard to != nil || backup != nil else { throw .usage("specify --to, or a backup with --from") }
         let client: ClusterClient<CurlTransport> = try connection.client()
-        let plan: RevertPlan = try plan(client, backup)
+        let planner: RevertPlanner = try RevertPlanner(
+            client: client, prefix: prefix ?? "", target: [source ?? "", to ?? "latest"])
+        let plan: RevertPlan = try plan(planner, client, backup)
         let batches: [RevertBatch] = RevertBatch.batches(of: plan.changes)
         let report: RevertReport = RevertReport(isJSON: connection.json, isDryRun: dryRun)
         try report.print(plan)
-        guard !dryRun, !batches.isEmpty else { return }
-        if !yes { try confirm("Revert \(formatCount(plan.writeCount, "key"))?") }
-        let outcome: RevertWriter.Outcome = RevertWriter(batches, client: client).run()
+        guard !dryRun else { return }
+        if batches.isEmpty, plan.conflicts.isEmpty { return try planner.start.remove() }
+        if !batches.isEmpty {
+            if !yes { try confirm("Revert \(formatCount(plan.writeCount, "key"))?") }
+            try planner.start.save()
+        }
+        var outcome: RevertWriter.Outcome = RevertWriter(batches, client: client).run()
+        outcome.conflicts += plan.conflicts
         try report.print(outcome)
         if let failure = outcome.failure {
             throw CommandFailure(
                 failure.code, "the revert is incomplete, and can be repeated: \(failure.message)")
         }
+        try planner.start.remove()
         guard outcome.conflicts.isEmpty else {
             throw CommandFailure(
                 .preconditionFailed,
-                "kept the concurrent changes of \(formatCount(outcome.conflicts.count, "key")); "
-                    + "repeating the command would revert them too")
+                "kept \(formatCount(outcome.conflicts.count, "key")) that may have changed after the revert "
+                    + "began; it has now ended, and a new revert would include them")
         }
     }
 
     private func plan(
-        _ client: ClusterClient<CurlTransport>, _ backup: BackupReader?
+        _ planner: RevertPlanner, _ client: ClusterClient<CurlTransport>, _ backup: BackupReader?
     ) throws(CommandFailure) -> RevertPlan {
-        let planner: RevertPlanner = try RevertPlanner(client: client, prefix: prefix ?? "")
         let point: HistoryOption = HistoryOption("--to", to ?? "", ifCompacted: "use a backup with --from")
         if point.isRevision, planner.spansShards { throw point.spansShards }
         guard let backup else { return try planner.plan(to: point) }

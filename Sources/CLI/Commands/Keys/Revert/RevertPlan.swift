@@ -60,6 +60,8 @@ struct RevertPlan {
     private static let changeOverhead: Int = 200
 
     private(set) var changes: [KeyChange] = []
+    /// The keys that differ, but were written after the revert began.
+    private(set) var conflicts: [[UInt8]] = []
     private var counts: [KeyChange.Kind: Int] = [:]
     private var byteCount: Int = 0
 
@@ -68,7 +70,7 @@ struct RevertPlan {
 
     /// Adds the change from `current`, an item of a listing or a diff, to `target`, unless they are equal.
     mutating func add(
-        _ key: [UInt8], from current: JSONValue?, to target: KeyVersion?, in store: String?
+        _ key: [UInt8], from current: JSONValue?, to target: KeyVersion?, in store: String?, isRecent: Bool
     ) throws(CommandFailure) {
         let present: KeyVersion? = current.map { KeyVersion($0) }
         if present?.value == target?.value, present?.contentType == target?.contentType,
@@ -97,6 +99,7 @@ struct RevertPlan {
                 "the changes exceed \(Self.maxBytes >> 30) GiB: revert longer prefixes one at a time, or use "
                     + "parley ns restore")
         }
+        if isRecent, !isLeased { return conflicts.append(key) }
         changes.append(change)
         counts[kind, default: 0] += 1
     }

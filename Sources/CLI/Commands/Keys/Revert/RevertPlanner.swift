@@ -8,8 +8,10 @@ struct RevertPlanner {
     private let prefix: String
     /// The namespace, or its shards if the prefix spans them.
     private let stores: [String?]
+    let start: RevertStart
 
-    init(client: ClusterClient<CurlTransport>, prefix: String) throws(CommandFailure) {
+    /// `target` names the state to return to.
+    init(client: ClusterClient<CurlTransport>, prefix: String, target: [String]) throws(CommandFailure) {
         var client: ClusterClient<CurlTransport> = client
         // Unlike the catalogue, a listing needs no permission beyond the prefix.
         let request: ParleyRequest = ParleyRequest(
@@ -24,6 +26,7 @@ struct RevertPlanner {
         } else {
             stores = [namespace]
         }
+        start = try RevertStart(of: stores, prefix: prefix, target: target, client: client)
         self.client = client
         self.prefix = prefix
     }
@@ -37,7 +40,8 @@ struct RevertPlanner {
             "/diff", query: [("prefix", prefix), ("meta", nil)], start: [("from", point.text)], point: point)
         try forEachItem(of: pages) { key, item, store throws(CommandFailure) in
             let current: JSONValue? = item.text("type") == "deleted" ? nil : item
-            try plan.add(key, from: current, to: item["old"].map { KeyVersion($0) }, in: store)
+            let target: KeyVersion? = item["old"].map { KeyVersion($0) }
+            try plan.add(key, from: current, to: target, in: store, isRecent: isRecent(item, in: store))
         }
         return plan
     }
@@ -48,12 +52,35 @@ struct RevertPlanner {
         var unseen: [[UInt8]: KeyVersion] = Dictionary(backup.lazy.map { ($0.key, $0.version) }) { $1 }
         let pages: KeyPages = KeyPages("/kv", query: [("prefix", prefix)])
         try forEachItem(of: pages) { key, item, store throws(CommandFailure) in
-            try plan.add(key, from: item, to: unseen.removeValue(forKey: key), in: store)
+            let target: KeyVersion? = unseen.removeValue(forKey: key)
+            try plan.add(key, from: item, to: target, in: store, isRecent: isRecent(item, in: store))
         }
+        let deleted: Set<[UInt8]> = try recentlyDeleted(among: unseen.keys)
+        let namespace: String? = client.endpoints[0].namespace
         for (key, version) in backup where unseen[key] != nil {
-            try plan.add(key, from: nil, to: version, in: client.endpoints[0].namespace)
+            try plan.add(key, from: nil, to: version, in: namespace, isRecent: deleted.contains(key))
         }
         return plan
+    }
+
+    /// Whether the last change of a listing's or a diff's item came after the revert began.
+    private func isRecent(_ item: JSONValue, in store: String?) -> Bool {
+        item.number("revision") ?? 0 > start.revisions[store] ?? 0
+    }
+
+    /// Returns the absent keys that were, or may have been, deleted after the revert began.
+    private func recentlyDeleted(
+        among absent: Dictionary<[UInt8], KeyVersion>.Keys
+    ) throws(CommandFailure) -> Set<[UInt8]> {
+        var deleted: Set<[UInt8]> = []
+        for store in stores where !absent.isEmpty {
+            var deletions: RecentDeletions = RecentDeletions(
+                prefix: prefix, after: start.revisions[store] ?? 0, client: client.with(namespace: store))
+            let isComplete: Bool = try deletions.forEach { if absent.contains($0) { deleted.insert($0) } }
+            // A first run must proceed, or such a user or busy store could never add a key.
+            if !isComplete, start.isResumed { return Set(absent) }
+        }
+        return deleted
     }
 
     private func forEachItem(

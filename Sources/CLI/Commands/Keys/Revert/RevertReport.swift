@@ -17,6 +17,7 @@ struct RevertReport {
         let listed: ArraySlice<KeyChange> = plan.changes.prefix(
             isJSON || isDryRun ? .max : Self.maxListedChanges)
         try write(listed) { isJSON ? Self.json($0.kind.rawValue, $0.key) : Self.text($0) }
+        if isDryRun { try print(conflicts: plan.conflicts) }
         guard !isJSON else { return }
         if listed.count < plan.changes.count {
             try write("… and \(plan.changes.count - listed.count) more, which --dry-run lists")
@@ -28,10 +29,14 @@ struct RevertReport {
         try write((plan.writeCount == 0 ? "nothing to revert" : counts) + skipped)
     }
 
-    func print(_ outcome: RevertWriter.Outcome) throws(CommandFailure) {
-        try write(outcome.conflicts[...]) {
+    private func print(conflicts: [[UInt8]]) throws(CommandFailure) {
+        try write(conflicts[...]) {
             isJSON ? Self.json("conflict", $0) : Array("conflict \(Terminal.printable($0))\n".utf8)
         }
+    }
+
+    func print(_ outcome: RevertWriter.Outcome) throws(CommandFailure) {
+        try print(conflicts: outcome.conflicts)
         try write(
             isJSON
                 ? #"{"reverted":\#(outcome.revertedCount),"conflicts":\#(outcome.conflicts.count)}"#
