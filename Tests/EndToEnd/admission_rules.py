@@ -358,6 +358,14 @@ def portability():
     items[b"locked"] = b"v"
     week = etcd.call(ROOT, "/lease/grant", {"TTL": 7 * 86_400}).json()["ID"]
     etcd.call(ROOT, "/kv/put", {"key": b64(b"week"), "lease": week}).body()
+    step = {"put": {"key": "locked", "value": "w", "ttl": "1h"}}
+    for name, status, call in [
+        ("a put", 409, lambda: native.call(ROOT, "PUT", "/kv/locked?ttl=1h", b"w")),
+        ("a transaction", 409, lambda: native.call(ROOT, "POST", "/txn", {"then": [step]})),
+        ("etcd's put", 400, lambda: etcd.call(ROOT, "/kv/put", {"key": b64(b"locked"), "lease": week})),
+    ]:
+        verdict = call().verdict()
+        yield f"{name} gives a locked key no lease", (status, True), (int(verdict[:3]), "has locked" in verdict)
 
     nul = b"a\0b"
     etcd.put(ROOT, nul, nul).body()

@@ -45,6 +45,19 @@ import Testing
         #expect(owner.commit().answered == [1])
     }
 
+    @Test func `a new cluster raises its level before the writes that have waited`() {
+        var owner = ReplicaHarness(level: .first)
+        _ = elect(&owner)
+        owner.turn(owner.put(1))
+        owner.commit()
+        let raise = Store.Operation.coordinate(.agree(.newest))
+        let write = Write(
+            token: 2, requestID: ReplicaHarness.request(2), operation: raise,
+            deadline: owner.now + .seconds(9))
+        let proposed = operations(owner.turn(.write(write)))
+        #expect(proposed.suffix(2) == [raise, ReplicaHarness.operation("key")])
+    }
+
     @Test(arguments: oldLevels)
     func `a follower forwards nothing, and its requests time out`(level: FormatLevel) {
         var owner: ReplicaHarness = ReplicaHarness(level: level)

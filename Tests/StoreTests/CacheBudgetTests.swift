@@ -168,8 +168,8 @@ extension TimedStore {
         #expect(frozen.finishedJobs == 4 << 20 && frozen.isMemoryFull)
     }
 
-    @Test func `schedules add no tasks while memory is full`() throws {
-        var store = TimedStore()
+    @Test func `in old entries, schedules skip their runs while memory is full`() throws {
+        var store = TimedStore(level: .oldestServed)
         let plan = SchedulePlan(try Cron("* * * * *"), NewTask(kind: "k"), skipsOverlap: false)
         store.task(PutSchedule("s", plan))
         store.set(small.frozen(at: MemoryUsage()))

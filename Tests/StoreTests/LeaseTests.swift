@@ -165,7 +165,21 @@ import Testing
         #expect(keyspace.text() == "j=2")
     }
 
-    @Test(arguments: ["delete", "range", "increment", "batch", "transaction"])
+    @Test(arguments: [FormatLevel.oldestServed, .newest])
+    func `an increment keeps the key's lease, except in old entries`(level: FormatLevel) {
+        var keyspace = Keyspace(level: level)
+        keyspace.grant("a")
+        keyspace.put("k", "1", under: .existing("a"))
+        keyspace.put("own", "1", under: .dedicated(milliseconds: 1_000))
+        let timers = keyspace.leases(limit: 9).map(\.timer)
+        keyspace.apply(.increment(key: Array("own".utf8), by: 1))
+        keyspace.apply(.transaction(Transaction(then: [.increment(key: Array("k".utf8), by: 1)])))
+        keyspace.checkLeases()
+        keyspace.fire(timers)
+        #expect(keyspace.count == (level == .newest ? 0 : 2))
+    }
+
+    @Test(arguments: ["delete", "range", "batch", "transaction"])
     func `any other write or delete of a key detaches it from its lease`(_ how: String) {
         var keyspace = Keyspace()
         keyspace.grant("a")
@@ -176,7 +190,6 @@ import Testing
             switch how {
             case "delete": return .delete(key: key, guard: nil, returnPrevious: false, mustExist: false)
             case "range": return .deleteRange(.only(key))
-            case "increment": return .increment(key: key, by: 1)
             case "batch": return .batch([BatchPut(key: key, value: [])], createOnly: false)
             default:
                 return .transaction(Transaction(then: [.put(key: key, value: [], returnPrevious: false)]))

@@ -26,6 +26,24 @@ import Testing
 
     private let minute: Int64 = 60_000
 
+    @Test(arguments: [true, false])
+    func `runs that find no space are made up once`(lacksMemory: Bool) throws {
+        var store = store(at: "2026-12-18 09:59:00")
+        store.task(PutSchedule("s", try plan("0 * * * *")))
+        _ = store.add("other") { $0.payload = [UInt8](repeating: 1, count: 10_000) }
+        if lacksMemory {
+            store.keyspace.coordination.budget.isMemoryFull = true
+        } else {
+            store.keyspace.sizeLimit = SizeLimit(maxBytes: 1_000, shardCount: 1, shardBytes: 0, totalBytes: 0)
+        }
+        store.advance(91 * minute + 1_000)
+        #expect(times(store).isEmpty)
+        store.keyspace.coordination.budget.isMemoryFull = false
+        store.keyspace.sizeLimit = SizeLimit()
+        store.advance(45 * minute)
+        #expect(times(store) == ["11:30:10", "12:00:00"] && store.keyspace.schedule("s")?.skipped == 0)
+    }
+
     @Test func `a schedule adds a task at each scheduled time, also after a restart`() throws {
         var store = store(at: "2026-12-18 10:03:20")
         let created = store.task(PutSchedule("s", try plan("*/5 * * * *")))

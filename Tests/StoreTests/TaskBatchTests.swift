@@ -80,8 +80,9 @@ import Testing
         #expect(store.keyspace.task(tasks[0].id)?.after == [old])
         store.task(CancelTask(old))
         #expect(store.state(tasks[0].id) == .failed)
-        let toRemove = added(store.task(AddTaskBatch(list)))
-        #expect(toRemove.map(\.state) == [.failed, .cancelled, .cancelled])
+        let again = added(store.task(AddTaskBatch(list)))
+        #expect(again.map(\.state) == [.waiting, .ready, .ready])
+        #expect(again.map(\.isNew) == [true, true, false])
     }
 
     @Test func `a chain of 1,000 tasks runs in order, and a cancellation fails the rest`() throws {

@@ -82,7 +82,38 @@ import Testing
         #expect(retry().count == 3 && store.state(last) == .waiting)
     }
 
-    @Test mutating func `a failed task frees its deduplication id after an hour`() throws {
+    @Test(arguments: [true, false])
+    mutating func `a failed or cancelled task frees its dedupe id, and a retry takes it back`(
+        fails: Bool
+    ) throws {
+        let old = store.add { $0.dedupe = "d" }
+        if fails { try fail() } else { store.task(CancelTask(old)) }
+        let new = store.add { $0.dedupe = "d" }
+        #expect(new != old && store.state(new) == .ready)
+        #expect(store.task(RetryTask(old)) == .rejected(.task(.superseded(old, by: new))))
+        let all = store.task(RetryFailedTasks())
+        #expect(all == .coordinated(.task(.requeuedMany(count: 0, skipped: fails ? 1 : 0, next: nil))))
+        store.task(CancelTask(new))
+        #expect(store.task(RetryTask(old)) == .coordinated(.task(.requeued(old, .ready))))
+        #expect(store.add { $0.dedupe = "d" } == old)
+        #expect(store.task(RetryTask(new)) == .rejected(.task(.superseded(new, by: old))))
+    }
+
+    @Test(arguments: [(FormatLevel.oldestServed, 1), (FormatLevel.newest, 2)])
+    mutating func `a dedupe id belongs to its kind, also in a batch`(level: FormatLevel, count: Int) throws {
+        store = TimedStore(level: level)
+        let items = ["a", "b", "a", "b"].map { kind in
+            var task = NewTask(kind: kind)
+            task.dedupe = "d"
+            return TaskBatch.Item(task)
+        }
+        store.task(AddTaskBatch(try TaskBatch(items)))
+        for item in items { store.task(AddTask(item.task)) }
+        #expect(store.keyspace.taskCounts.unfinished == count)
+    }
+
+    @Test mutating func `in old entries, a failed task frees its dedupe id after an hour`() throws {
+        store = TimedStore(level: .oldestServed)
         let old = store.add { $0.dedupe = "d" }
         try fail()
         #expect(store.add { $0.dedupe = "d" } == old)

@@ -4,7 +4,7 @@ import Testing
 @testable import Store
 
 private let hour: Int64 = 3_600_000, week: Int64 = 7 * 24 * hour
-/// How much longer than promised a task or its dedupe ID may be kept.
+/// How much longer than promised a task may be kept.
 private let slack: Int64 = hour / 8
 
 /// A simple reference model of tasks, based on linear search.
@@ -38,6 +38,14 @@ private struct NaiveTasks {
     var tasks: [TaskID: Record] = [:]
     var workers: [String: Worker] = [:]
     var forgotten = 0
+
+    /// Returns the task that holds the dedupe ID of `new`.
+    func holder(as new: NewTask) -> Record? {
+        tasks.values.first {
+            new.dedupe != nil && $0.new.dedupe == new.dedupe && $0.new.kind == new.kind
+                && $0.state != .failed && $0.state != .cancelled
+        }
+    }
 
     func held(by worker: String) -> [Record] {
         tasks.values.filter { $0.state == .claimed && $0.isRegistered && $0.worker == worker }
@@ -166,17 +174,14 @@ private struct TaskTrial {
             for id in known where random.below(6) == 0 { new.after.append(id) }
         }
         if random.below(5) == 0 { new.dedupe = "d\(random.below(60))" }
-        let earlier = model.tasks.values.first { new.dedupe != nil && $0.new.dedupe == new.dedupe }
+        let earlier = model.holder(as: new)
         guard case .coordinated(.task(.added(let id, let state, let isNew))) = store.task(AddTask(new)) else {
             Issue.record("refused")
             return
         }
-        // A finished task reserves its dedupe ID for an hour, however long it is retained.
-        let age = earlier.map { store.now - ($0.finishedAt ?? store.now) } ?? .max
-        #expect(isNew ? age >= hour : age <= hour + slack)
-        if let earlier {
-            guard isNew else { return #expect(id == earlier.id && state == earlier.state) }
-            model.tasks[earlier.id]?.new.dedupe = nil
+        #expect(isNew == (earlier == nil))
+        if let earlier { return #expect(id == earlier.id && state == earlier.state) }
+        if new.dedupe != nil, model.tasks.values.contains(where: { $0.new.dedupe == new.dedupe }) {
             seen["reused the dedupe ID of a retained task", default: 0] += 1
         }
         var delay: Int64 = 0
@@ -306,6 +311,9 @@ private struct TaskTrial {
             let state = model.tasks[unmet]?.state ?? .absent
             #expect(outcome == .rejected(.task(.unmetDependency(task.id, dependency: unmet, state))))
             return
+        }
+        if let holder = model.holder(as: task.new) {
+            return #expect(outcome == .rejected(.task(.superseded(task.id, by: holder.id))))
         }
         task.state = task.new.after.isEmpty ? .ready : .waiting
         (task.attempts, task.due, task.finishedAt) = (0, store.now, nil)

@@ -253,7 +253,7 @@ extension TimedStore {
     @Test func `a dedupe id returns the existing task for as long as that task is retained`() {
         var store = TimedStore()
         let id = store.add { $0.dedupe = "x\u{0}" }
-        var same = NewTask(kind: "other")
+        var same = NewTask(kind: "k")
         same.dedupe = "x\u{0}"
         #expect(
             store.task(AddTask(same)) == .coordinated(.task(.added(id, .ready, isNew: false))))

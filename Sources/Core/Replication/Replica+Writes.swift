@@ -13,6 +13,8 @@ struct PendingWrites: Sendable {
         /// Whether the node itself issued the write.
         var isInternal: Bool
         var isLeaseTraffic: Bool
+        /// Whether the write raises the format level.
+        var raisesLevel: Bool
         /// The deadline for finding a leader.
         var leaderDeadline: Instant
         /// The term in which the write was proposed or forwarded; nil while it is definitely not in any log.
@@ -172,11 +174,13 @@ extension Replica {
             let load: ProposalScheduler.Load = writes.leaseTraffic + .init(count: 1, bytes: payload.count)
             guard isLeaseTraffic, load.fits(limits.reserve) else { return reject(.overloaded) }
         }
+        var raisesLevel: Bool = false
+        if case .coordinate(.agree(let level)) = operation { raisesLevel = level > keyspace.agreedLevel }
         writes.insert(
             PendingWrites.Pending(
                 token: write.token, payload: payload, deadline: write.deadline,
                 mayForward: write.mayForward, trace: write.trace, isInternal: write.isInternal,
-                isLeaseTraffic: isLeaseTraffic,
+                isLeaseTraffic: isLeaseTraffic, raisesLevel: raisesLevel,
                 leaderDeadline: now + limits.leaderWait),
             as: write.requestID)
     }
@@ -205,6 +209,8 @@ extension Replica {
                 writes.markSent(id, in: raft.term)
                 proposals.append(
                     QueuedProposal(requestID: id, term: raft.term, origin: nil, payload: pending.payload))
+                // The writes that have waited for a new cluster must not get the rules of an earlier release.
+                if pending.raisesLevel { proposals.insert(proposals.removeLast(), at: 0) }
             } else if pending.mayForward {
                 writes.markSent(id, in: raft.term)
                 writes.toForward.append(id)

@@ -41,7 +41,8 @@ struct TaskRetry: ParsableCommand {
         let (retried, skipped) = try changeTasks(
             "/tasks/retry", counting: "retried", kinds: kind, filter: ("since", startTime), connection)
         if connection.json { return Terminal.line(#"{"retried":\#(retried),"skipped":\#(skipped)}"#) }
-        let rest: String = skipped == 0 ? "" : "; skipped \(skipped) with a failed or cancelled dependency"
+        let rest: String =
+            skipped == 0 ? "" : "; skipped \(skipped) with a failed or cancelled dependency, or added again"
         Terminal.line("retried \(formatCount(retried, "task"))\(rest)")
     }
 }

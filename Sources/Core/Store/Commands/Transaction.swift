@@ -240,4 +240,6 @@ public enum StepRejection: Sendable, Equatable {
     case full
     /// There is no lease with this id.
     case leaseNotFound(String)
+    /// A Consul session has locked the key, so it cannot have another lease.
+    case lockedBySession
 }

@@ -37,6 +37,8 @@ public struct Coordination: Sendable {
     /// The last sequence number allocated. Timers, leases, queue positions and fencing tokens all share this
     /// counter, so a number is never reused, even after deletions.
     public internal(set) var lastNumber: UInt64 = 0
+    /// A decoded copy of the seed's row.
+    var tokenSeed: TokenSeed = TokenSeed()
     /// The locks whose wait queues must be checked before the command ends. Empty between commands.
     var dirtyLocks: Set<RowKey> = []
     /// The groups that lost members and must be rebalanced before the command ends. Empty between commands.

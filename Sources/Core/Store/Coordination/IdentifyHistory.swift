@@ -50,14 +50,15 @@ extension Keyspace {
     /// clock reading is ignored to keep them below 2^53.
     private static let maxMilliseconds: Int64 = (1 << 52) / 1_000
 
-    /// Advances the counters to the number of microseconds from `epoch` to `clock`. No store uses a million
-    /// numbers per second on average, so this exceeds every value that an earlier store used.
+    /// Returns the microseconds from `epoch` to `clock`, or nil if the clock is implausible. No store uses a
+    /// million numbers per second on average, so this exceeds every value that an earlier store used.
+    static func counterValue(at clock: Int64) -> UInt64? {
+        (epoch..<epoch + maxMilliseconds).contains(clock) ? UInt64(clock - epoch) * 1_000 : nil
+    }
+
     mutating func advanceCounters(byClock clock: Int64, entropy: UInt64) {
         advanceCounters { last in
-            if (Self.epoch..<Self.epoch + Self.maxMilliseconds).contains(clock) {
-                let microseconds = UInt64(clock - Self.epoch) * 1_000
-                if microseconds > last { return microseconds }
-            }
+            if let value = Self.counterValue(at: clock), value > last { return value }
             // The clock cannot be used: either it is wrong now or it was wrong earlier. Advance the counter
             // by a random gap instead, so that two clusters restored from the same backup use different
             // numbers.

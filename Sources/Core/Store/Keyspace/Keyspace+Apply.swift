@@ -149,11 +149,7 @@ extension Keyspace {
         if let condition, let rejection = unsafe rejection(of: condition, for: put.key) {
             return .rejected(rejection)
         }
-        switch rejection(of: lease) {
-        case nil: break
-        case .leaseNotFound(let id): return .rejected(.coordination(.leaseNotFound(id)))
-        default: return .rejected(.coordination(.full))
-        }
+        if let rejection = unsafe rejection(of: lease, for: put.key) { return .rejected(rejection.ofPut) }
         if condition != nil {
             do {
                 try checkLockDelay(ofConditionalPut: unsafe Array(put.key), lease: lease)
@@ -225,7 +221,10 @@ extension Keyspace {
         }
         revision = revision.next
         var text = String(sum)
-        let written = text.withUTF8 { unsafe write(key: key, value: UnsafeRawBufferPointer($0)) }
+        let keepsLease: Bool = rules.keepsLeaseOnIncrement
+        let written = text.withUTF8 {
+            unsafe write(key: key, value: UnsafeRawBufferPointer($0), keepsLease: keepsLease)
+        }
         return .incremented(value: sum, revision: revision, version: written.version)
     }
 
@@ -322,7 +321,7 @@ extension Keyspace {
     /// Writes a value, optionally with a lease, at ``revision``, which the caller has already incremented.
     mutating func write(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, type: UnsafeRawBufferPointer? = nil,
-        lease: UnsafeRawBufferPointer? = nil, keepsSession: Bool = true
+        lease: UnsafeRawBufferPointer? = nil, keepsSession: Bool = true, keepsLease: Bool = false
     ) -> Written {
         var type: UnsafeRawBufferPointer? = unsafe type
         var lease: UnsafeRawBufferPointer? = unsafe lease
@@ -342,6 +341,7 @@ extension Keyspace {
         } else {
             logicalBytes += key.count
         }
+        if keepsLease { unsafe lease = unsafe oldLease }
         var keptSession: Bool = false
         if keepsSession, let held = unsafe oldLease,
             unsafe outlastsPut(lease: held)

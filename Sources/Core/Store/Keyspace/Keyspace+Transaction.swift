@@ -166,7 +166,9 @@ extension Keyspace {
     // MARK: - Steps
 
     private func rejection(of step: Transaction.Step) -> StepRejection? {
-        if case .leasedPut(_, _, _, let lease) = step { return rejection(of: lease) }
+        if case .leasedPut(let key, _, _, let lease) = step {
+            return unsafe key.withUnsafeBytes { unsafe rejection(of: lease, for: $0) }
+        }
         guard case .increment(let key, let by) = step else { return nil }
         switch unsafe key.withUnsafeBytes({ unsafe sum(of: $0, by) }) {
         case .success: return nil

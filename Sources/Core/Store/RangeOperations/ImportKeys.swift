@@ -73,6 +73,10 @@ package struct ImportKeys: AuthorizedAction {
         let steps = items.map(Self.step)
         if state.hasStorageLimits, let rejection = state.quotaRejection(of: steps) { throw rejection }
         guard leases.isEmpty || state.hasCapacity else { throw .coordination(.full) }
+        for case .leasedPut(let key, _, _, let lease) in steps {
+            let isLocked: Bool = unsafe key.withUnsafeBytes { unsafe state.sessionOverrides(lease, for: $0) }
+            if isLocked { throw .coordination(.lockedBySession) }
+        }
         for lease in leases {
             _ =
                 state.renewLease(lease.id ?? "", timeToLive: lease.timeToLive)

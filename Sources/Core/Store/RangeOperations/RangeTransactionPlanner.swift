@@ -147,11 +147,10 @@ struct RangeTransactionPlanner {
         let value = put.value ?? previous?.value ?? []
         if put.value == nil { try charge(bytes: value.count) }
         if let lease = put.lease {
-            switch base.rejection(of: lease) {
-            case nil: break
-            case .leaseNotFound(let id): throw .coordination(.leaseNotFound(id))
-            default: throw .coordination(.full)
+            let rejection: StepRejection? = unsafe put.key.withUnsafeBytes {
+                unsafe base.rejection(of: lease, for: $0)
             }
+            if let rejection { throw rejection.ofPut }
             writes.append(.leasedPut(key: put.key, value: value, returnPrevious: false, lease: lease))
         } else {
             writes.append(.put(key: put.key, value: value, returnPrevious: false))

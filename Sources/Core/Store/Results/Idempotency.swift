@@ -308,6 +308,7 @@ extension Coordination {
         if isPlanted(.restoreForgetsWaiters) { keys(RowKey(.lockWaiter)).forEach { remove($0) } }
         taskCounts = value(RowKey(.taskCounts)) ?? TaskCounts()
         areTaskCountsDirty = false
+        tokenSeed = value(RowKey(.tokenSeed)) ?? TokenSeed()
         taskKinds = TaskKindIndex(of: self)
         outcomes.count = count(RowKey(.outcomeAge))
         outcomes.hasCancelled = first(RowKey(.cancelled)) != nil || first(EvictedKeys.cancellations) != nil

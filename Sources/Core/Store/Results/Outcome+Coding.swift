@@ -218,6 +218,7 @@ extension StepRejection: BinaryCodable {
         case .queue(let rejection): writer.tagged(2, rejection)
         case .full: writer.byte(3)
         case .leaseNotFound(let id): writer.tagged(4, id)
+        case .lockedBySession: writer.byte(190)
         }
     }
 
@@ -228,6 +229,7 @@ extension StepRejection: BinaryCodable {
         case 2: self = .queue(try QueueRejection(reading: &reader))
         case 3: self = .full
         case 4: self = .leaseNotFound(try reader.string())
+        case 190: self = .lockedBySession
         default: throw .malformed
         }
     }
@@ -294,6 +296,7 @@ extension CoordinationRejection: BinaryCodable {
         switch self {
         case .leaseNotFound(let id): writer.tagged(1, id)
         case .leaseExists(let id): writer.tagged(2, id)
+        case .lockedBySession: writer.byte(190)
         case .full: writer.byte(3)
         case .outcomeEvicted: writer.byte(115)
         case .queue(let rejection): writer.tagged(15, rejection)
@@ -315,6 +318,7 @@ extension CoordinationRejection: BinaryCodable {
         switch try reader.byte() {
         case 1: self = .leaseNotFound(try reader.string())
         case 2: self = .leaseExists(try reader.string())
+        case 190: self = .lockedBySession
         case 3: self = .full
         case 115: self = .outcomeEvicted
         case 15: self = .queue(try QueueRejection(reading: &reader))

@@ -10,6 +10,8 @@ extension HTTPAPI {
             Problem(.leaseNotFound, "there is no lease '\(id)'").with("lease", .text(id))
         case .leaseExists(let id):
             Problem(.alreadyExists, "the lease '\(id)' already exists").with("lease", .text(id))
+        case .lockedBySession:
+            Problem(.lockHeld, "a Consul session has locked the key, so it takes no ttl or other lease")
         case .queue(let rejection): problem(rejection)
         case .barrier(let rejection): problem(rejection)
         case .task(let rejection): problem(rejection)

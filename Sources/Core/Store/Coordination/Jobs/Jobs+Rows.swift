@@ -141,7 +141,7 @@ extension Coordination {
         }
         var part = part(index, of: job.id) ?? JobPart()
         let before = part.state
-        let token = nextNumber()
+        let token = nextToken()
         let timer = arm(
             .job(.claim(job.id.number, part: index, token: token)), milliseconds: job.timeout)
         let claim = PartClaim(token: token, worker: worker, timer: timer, request: request)
@@ -193,7 +193,7 @@ extension Coordination {
             return false
         }
         guard hasRecent else { return }
-        job.backupMark = lastNumber
+        job.backupMark = lastToken
         job.backupTimer = arm(.job(.backup(job.id.number)), milliseconds: job.backupAfter)
     }
 

@@ -2,14 +2,33 @@ import Primitives
 
 // Puts with a lease, both standalone and in transactions.
 
+extension StepRejection {
+    /// The rejection of a lease choice outside a native transaction.
+    var ofPut: Rejection {
+        switch self {
+        case .leaseNotFound(let id): .coordination(.leaseNotFound(id))
+        case .lockedBySession: .coordination(.lockedBySession)
+        default: .coordination(.full)
+        }
+    }
+}
+
 extension Keyspace {
     /// Returns the reason that a key cannot be attached to this lease, or nil if it can.
-    func rejection(of choice: LeaseChoice) -> StepRejection? {
-        switch choice {
-        case .existing(let id) where lease(id) == nil: .leaseNotFound(id)
-        case .existing, .dedicated: hasCapacity ? nil : .full
-        case .current: nil
+    func rejection(of choice: LeaseChoice, for key: UnsafeRawBufferPointer) -> StepRejection? {
+        if case .current = choice { return nil }
+        if case .existing(let id) = choice, lease(id) == nil { return .leaseNotFound(id) }
+        guard hasCapacity else { return .full }
+        return unsafe sessionOverrides(choice, for: key) ? .lockedBySession : nil
+    }
+
+    /// Returns whether a key would stay in its Consul session, and so outlive the chosen lease.
+    func sessionOverrides(_ choice: LeaseChoice, for key: UnsafeRawBufferPointer) -> Bool {
+        guard rules.rejectsLeasesOnLockedKeys, coordination.contains(RowKey(.sessionIndex)) else {
+            return false
         }
+        let held: String? = unsafe current.find(SearchKey(key)).flatMap { unsafe Row($0).lease }
+        return held.map { hasSession($0) && choice != .existing($0) } ?? false
     }
 
     /// Returns the id of the lease to attach a key to, or nil for none. For `.dedicated`, creates a new lease

@@ -49,6 +49,9 @@ package struct RetryFailedTasks: TaskAction {
                         break
                     }
                     stack.append(dependency)
+                } catch .coordination(.task(.superseded)) {
+                    skipped += 1
+                    break
                 } catch {
                     // A limit is reached. The next page reports it, if this one has changed something.
                     if count == 0 { throw error }

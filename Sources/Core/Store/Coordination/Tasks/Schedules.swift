@@ -48,8 +48,8 @@ public struct Schedule: Sendable, Equatable {
     public internal(set) var next: WallTime
     /// The most recently added task.
     public internal(set) var last: Added?
-    /// The number of runs that were skipped, because the previous task was unfinished, the store was full
-    /// or the owner lacked the permission.
+    /// The number of runs that were skipped, because the previous task was unfinished or the owner lacked
+    /// the permission.
     public internal(set) var skipped: UInt64 = 0
     /// Whether due runs are omitted.
     public internal(set) var isPaused: Bool = false
@@ -70,6 +70,8 @@ extension Limits {
     /// The minimum delay in milliseconds before checking again after the timer fired but no schedule was due.
     /// That happens when a clock was set back.
     static let earlyScheduleMilliseconds: Int64 = 250
+    /// The interval in milliseconds at which a run that found no space is tried again.
+    static let scheduleRetryMilliseconds: Int64 = 10_000
 }
 
 extension RowKey {
@@ -173,13 +175,17 @@ extension Keyspace {
         schedule.next = next
         guard !schedule.isPaused else { return coordination.set(schedule) }
         let isBusy = schedule.last.flatMap { coordination.task($0.task) }?.state.isFinal == false
+        let shouldRun: Bool = !(isBusy && schedule.plan.skipsOverlap) && isAuthorized(schedule)
         // Nodes reject client writes when memory is full, but scheduled tasks are added inside the state
         // machine. Check the memory here instead.
-        if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull, isAuthorized(schedule),
+        if shouldRun, !coordination.budget.isMemoryFull,
             sizeLimit.admits(RowFootprint.rowOverhead, used: storedBytes),
             case .added(let id, _, _)? = try? AddTask(schedule.plan.task).apply(in: &self, for: .none)
         {
             schedule.last = Schedule.Added(task: id, time: lastTime)
+        } else if shouldRun, rules.postponesRunsWhenFull {
+            let retry: Int64 = lastTime.milliseconds + Limits.scheduleRetryMilliseconds
+            schedule.next = min(next, WallTime(milliseconds: retry))
         } else {
             schedule.skipped += 1
         }

@@ -3,13 +3,12 @@ import Primitives
 // Checks whether new tasks can be added, and reads tasks and workers.
 
 extension Keyspace {
-    /// Returns the stored task that has the same deduplication id as `new`, if any. When authentication is
-    /// enabled, only tasks of the same kind match, because the caller may have no permission on other kinds.
+    /// Returns the task that holds the deduplication id of `new`, if any.
     func existingTask(as new: NewTask) -> TaskRecord? {
-        guard let task = coordination.task(deduplicating: new), !coordination.hasExpiredDedupeID(task) else {
-            return nil
-        }
-        let isPerKind = access.isEnabled && rules.deduplicatesTasksByKind
+        guard let dedupe = new.dedupe, let task = coordination.task(withDedupeID: dedupe, of: new.kind),
+            !coordination.hasFreedDedupeID(task)
+        else { return nil }
+        let isPerKind = rules.narrowsDeduplication || access.isEnabled && rules.deduplicatesTasksByKind
         return !isPerKind || task.kind.utf8.elementsEqual(new.kind.utf8) ? task : nil
     }
 

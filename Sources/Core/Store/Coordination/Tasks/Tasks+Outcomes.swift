@@ -113,7 +113,7 @@ extension TaskRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
         case .notFound, .workerNotFound, .scheduleNotFound: .notFound
-        case .notHolder, .finished, .notRetryable, .unmetDependency: .conflict
+        case .notHolder, .finished, .notRetryable, .unmetDependency, .superseded: .conflict
         case .unknownDependency, .startTooLate, .neverFires: .invalid
         case .tooMany, .tooManyLanes, .tooManyWorkers, .tooManySchedules: .full
         }
@@ -135,6 +135,7 @@ extension TaskRejection: BinaryCodable {
         case .scheduleNotFound(let name): writer.tagged(20, name)
         case .tooManySchedules(let count): writer.tagged(21, count)
         case .neverFires: writer.byte(22)
+        case .superseded(let id, let holder): writer.tagged(190, id, holder)
         }
     }
 
@@ -154,6 +155,7 @@ extension TaskRejection: BinaryCodable {
         case 20: self = .scheduleNotFound(try reader.string())
         case 21: self = .tooManySchedules(try reader.count())
         case 22: self = .neverFires
+        case 190: self = .superseded(try reader.next(), by: try reader.next())
         default: throw .malformed
         }
     }

@@ -80,22 +80,29 @@ extension Coordination {
 
     // MARK: - Deduplication ids
 
-    func task(deduplicating new: NewTask) -> TaskRecord? {
-        guard let dedupe = new.dedupe,
-            let row = bytes(.taskDedupe(dedupe, of: new.kind)) ?? bytes(.taskDedupe(dedupe))
-        else { return nil }
+    /// Returns the last task of this kind that took the id, or else one of another kind.
+    func task(withDedupeID id: String, of kind: String) -> TaskRecord? {
+        guard let row = bytes(.taskDedupe(id, of: kind)) ?? bytes(.taskDedupe(id)) else { return nil }
         return task(TaskID(RowKey(bytes: row).lastNumber))
     }
 
-    /// A failed task reserves its id no longer than a completed one, although it is retained longer.
-    func hasExpiredDedupeID(_ task: TaskRecord) -> Bool {
+    /// Failed and cancelled tasks hold no id, so that their work can be added again.
+    func hasFreedDedupeID(_ task: TaskRecord) -> Bool {
         guard task.retryableEntry != 0,
             let entry: FinishedTask = value(RowKey(.retryableTask, task.retryableEntry))
         else { return false }
-        return entry.tick + Limits.finishedTaskTicks < taskCounts.tick
+        return rules.narrowsDeduplication || entry.tick + Limits.finishedTaskTicks < taskCounts.tick
     }
 
-    mutating func removeDedupeID(of task: TaskRecord) {
+    /// The caller has checked that no task of the same kind holds the id.
+    mutating func takeDedupeID(for new: TaskRecord) {
+        guard let id = new.dedupe else { return }
+        if let old = task(withDedupeID: id, of: new.kind), hasFreedDedupeID(old) { removeDedupeID(of: old) }
+        let row: RowKey = contains(.taskDedupe(id)) ? .taskDedupe(id, of: new.kind) : .taskDedupe(id)
+        set(row, bytes: RowKey.task(new.id).bytes)
+    }
+
+    private mutating func removeDedupeID(of task: TaskRecord) {
         guard let dedupe = task.dedupe else { return }
         for key: RowKey in [.taskDedupe(dedupe, of: task.kind), .taskDedupe(dedupe)]
         where bytes(key) == RowKey.task(task.id).bytes {

@@ -178,12 +178,7 @@ extension Coordination {
             status: .ready, lane: lane, timeLimit: new.timeLimit, backoff: new.backoff)
         set(.payload, of: &task, new.payload)
         if let traceparent = new.traceparent { set(.traceparent, of: &task, Array(traceparent.utf8)) }
-        if let dedupe = new.dedupe {
-            if let old = self.task(deduplicating: new), hasExpiredDedupeID(old) { removeDedupeID(of: old) }
-            let row: RowKey =
-                contains(.taskDedupe(dedupe)) ? .taskDedupe(dedupe, of: new.kind) : .taskDedupe(dedupe)
-            set(row, bytes: RowKey.task(id).bytes)
-        }
+        takeDedupeID(for: task)
         var blockers: UInt32 = 0
         var failedDependency: TaskID?
         for other in new.after {
@@ -315,7 +310,7 @@ extension Coordination {
         id: RequestID, at time: WallTime
     ) -> ClaimedTask {
         let claim = TaskClaim(
-            token: nextNumber(), worker: action.worker,
+            token: nextToken(), worker: action.worker,
             deadline: WallTime(milliseconds: time.milliseconds + task.timeout),
             timer: arm(.task(.claim(task.id.number)), milliseconds: task.timeout),
             isRegistered: isRegistered, request: id)

@@ -15,8 +15,9 @@ final class TasksMatchModel: CoordinationInvariant {
     private var leases: Set<String> = []
     /// The last task that each cron schedule created.
     private var lastOf: [String: TaskID] = [:]
-    /// The highest number assigned to a task or a claim.
+    /// The highest number assigned to a task.
     private var lastNumber: UInt64 = 0
+    private var lastToken: UInt64 = 0
     /// The log time after the previous entry about tasks, in milliseconds. Only a rewind lowers the log time.
     private var previousTime: Int64 = 0
 
@@ -25,6 +26,7 @@ final class TasksMatchModel: CoordinationInvariant {
     ) throws(Violation) {
         let liveLeases = Set(ghost.leases.map(\.id))
         defer { leases = liveLeases }
+        model.level = ghost.level
         if let outcome = applied.ownOutcome {
             switch ghost.command.operation {
             case .coordinate(.act(let action)):
@@ -119,7 +121,7 @@ final class TasksMatchModel: CoordinationInvariant {
             "entry \(index) assigns \(claimed.map(\.id)) to \(worker); expected "
                 + "\(positions.map { model.tasks[$0].id })")
         for (position, reported) in zip(positions, claimed) {
-            try recordNumber(reported.token, index)
+            try recordToken(reported.token, index)
             model.claim(position, token: reported.token, by: worker, request)
             let task = model.tasks[position]
             try require(
@@ -165,12 +167,17 @@ final class TasksMatchModel: CoordinationInvariant {
         }
     }
 
-    /// Checks that the number of a new task or claim is higher than all earlier ones.
+    private func recordToken(_ token: UInt64, _ index: LogIndex) throws(Violation) {
+        try require(token > lastToken, "entry \(index) issues the token \(token) after \(lastToken)")
+        lastToken = token
+    }
+
+    /// Checks that the number of a new task is higher than all earlier ones.
     private func recordNumber(_ number: UInt64, _ index: LogIndex) throws(Violation) {
         try require(
             number > lastNumber,
             """
-            entry \(index) gives a task or claim the number \(number), which is not above the previous \
+            entry \(index) gives a task the number \(number), which is not above the previous \
             number \(lastNumber)
             """
         )

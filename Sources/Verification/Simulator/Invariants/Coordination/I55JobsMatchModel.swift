@@ -26,8 +26,9 @@ final class JobsMatchModel: CoordinationInvariant {
     }
 
     private var jobs: [JobID: Job] = [:]
-    /// The highest number assigned to a job or a claim.
+    /// The highest number assigned to a job.
     private var lastNumber: UInt64 = 0
+    private var lastToken: UInt64 = 0
 
     func check(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
@@ -80,7 +81,7 @@ final class JobsMatchModel: CoordinationInvariant {
                 """
             )
         }
-        try recordNumber(claimed.token, index)
+        try recordToken(claimed.token, index)
         let part = job.parts[Int(claimed.part)]
         try require(
             part.result == nil, "entry \(index) assigns part \(claimed.part) of \(id), which is already done")
@@ -145,12 +146,17 @@ final class JobsMatchModel: CoordinationInvariant {
         jobs[id] = job
     }
 
-    /// Checks that the number of a new job or claim is higher than all earlier ones.
+    private func recordToken(_ token: UInt64, _ index: LogIndex) throws(Violation) {
+        try require(token > lastToken, "entry \(index) issues the token \(token) after \(lastToken)")
+        lastToken = token
+    }
+
+    /// Checks that the number of a new job is higher than all earlier ones.
     private func recordNumber(_ number: UInt64, _ index: LogIndex) throws(Violation) {
         try require(
             number > lastNumber,
             """
-            entry \(index) gives a job or claim the number \(number), which is not above the previous number \
+            entry \(index) gives a job the number \(number), which is not above the previous number \
             \(lastNumber)
             """
         )

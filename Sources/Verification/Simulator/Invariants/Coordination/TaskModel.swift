@@ -40,6 +40,8 @@ struct TaskModel {
     /// Sorted by id.
     var tasks: [Item] = []
     var workers: [String: Member] = [:]
+    /// The format level of the entry that is being applied.
+    var level: FormatLevel = .newest
 
     func index(of id: TaskID) -> Int? { tasks.firstIndex { $0.id == id } }
 
@@ -51,9 +53,15 @@ struct TaskModel {
 
     // MARK: Commands
 
-    /// Adds a task with the given `id`, unless a task with the same deduplication key exists.
+    private func isDuplicate(_ new: NewTask, of task: Item) -> Bool {
+        guard new.dedupe != nil, task.new.dedupe == new.dedupe else { return false }
+        if level < FormatLevel(6) { return true }
+        return task.new.kind == new.kind && task.state != .failed && task.state != .cancelled
+    }
+
+    /// Adds a task with the given `id`, unless it is a duplicate.
     mutating func add(_ new: NewTask, as id: TaskID, at time: WallTime) -> Outcome {
-        if let dedupe = new.dedupe, let first = tasks.first(where: { $0.new.dedupe == dedupe }) {
+        if let first = tasks.first(where: { isDuplicate(new, of: $0) }) {
             return .coordinated(.task(.added(first.id, first.state, isNew: false)))
         }
         if let unknown = new.after.first(where: { index(of: $0) == nil }) {
