@@ -18,6 +18,8 @@ class Context:
     cluster: Cluster
     commands: dict[str, str]
     cleanup: ExitStack
+    # The operations that the driver lacks.
+    without: frozenset[str] = frozenset()
 
     def driver(self, **settings: str) -> Driver:
         return self._start(Driver, self.commands["driver"], {"timeout": "20s"} | settings)
@@ -28,7 +30,7 @@ class Context:
     def _start(self, kind: type[P], command: str, settings: dict[str, str]) -> P:
         if "endpoints" not in settings:
             settings["endpoints"] = self.cluster.endpoints(self.cluster.leader())
-        program = kind(command, settings, self.cluster.directory / "programs.log")
+        program = kind(command, self.cluster.credentials | settings, self.cluster.directory / "programs.log")
         self.cleanup.callback(program.kill)
         return program
 

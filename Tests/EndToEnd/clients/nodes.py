@@ -18,6 +18,7 @@ T = TypeVar("T")
 NODES = (0, 1, 2)
 PORT = int(os.environ.get("PORT", "17071"))
 DEADLINE = 60
+NAMESPACES = ("default", "carts", "orders", "typo")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("PARLEY_")}
 
 
@@ -43,6 +44,8 @@ class Cluster:
         self._program = os.path.abspath(os.environ["PARLEY_BIN"])
         self._name = "first"
         self._root_token = ""
+        # The settings that each program gets.
+        self.credentials: dict[str, str] = {}
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
         self._unreachable: set[int] = set()
         self.faults = (self.killed, self.paused, self.partitioned)
@@ -97,7 +100,7 @@ class Cluster:
                 process.wait()
 
     def replace(self, backup: str | None) -> None:
-        """Starts another cluster at the same addresses, empty or from a backup."""
+        """Starts another cluster at the same addresses, from a backup, or empty and without users."""
         self.kill(*NODES)
         self._name = "second"
         for node in NODES:
@@ -157,6 +160,13 @@ class Cluster:
         self.command("user", "set", "app", "--role", "app")
         self.command("auth", "enable")
 
+    def secure(self) -> None:
+        """Requires a token, and gives each program the CA and a token without administrative permissions."""
+        file = self.directory / "app.token"
+        self.credentials = {"ca": str(self.ca), "token_file": str(file)}
+        self.enable_authentication(*(f"read,write,watch,acquire={name}/*" for name in NAMESPACES))
+        file.write_text(self.create_token()["token"] + "\n")
+
     def create_token(self) -> dict[str, str]:
         token: dict[str, str] = self.call("POST", "/auth/tokens", {"user": "app"})
         for node in NODES:  # A linearizable read returns once the node knows the token.
@@ -180,13 +190,16 @@ class Cluster:
         assert status < 300, f"{method} {path}: {data!r}"
         return json.loads(data)
 
+    def connect(self, node: int, timeout: float) -> HTTPConnection:
+        if not self.ca:
+            return HTTPConnection("127.0.0.1", PORT + node, timeout=timeout)
+        context = ssl.create_default_context(cafile=self.ca)
+        return HTTPSConnection("127.0.0.1", PORT + node, timeout=timeout, context=context)
+
     def _attempt(
         self, node: int, method: str, path: str, body: object = None, key: str | None = None
     ) -> tuple[int, bytes]:
-        connection = HTTPConnection("127.0.0.1", PORT + node, timeout=10)
-        if self.ca:
-            context = ssl.create_default_context(cafile=self.ca)
-            connection = HTTPSConnection("127.0.0.1", PORT + node, timeout=10, context=context)
+        connection = self.connect(node, timeout=10)
         headers = {"Idempotency-Key": key} if key else {}
         if self._root_token:
             headers["Authorization"] = f"Bearer {self._root_token}"

@@ -1,13 +1,14 @@
 """A reverse proxy below a path, for failures that must happen at an exact point of a request."""
 
+import ssl
 import threading
 import time
 from contextlib import closing, suppress
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Literal
 
-from nodes import PORT
+from nodes import PORT, Cluster
 
 # drop: forwards the request, and loses the response. throttle: responds with 429 and Retry-After.
 # cut: ends a watch in the middle of a revision. mask: forwards the request, and responds with 503.
@@ -17,9 +18,14 @@ Fault = Literal["drop", "throttle", "cut", "mask"]
 class Proxy(ThreadingHTTPServer):
     """Forwards to the first node, and applies one of `faults` to each request until none is left."""
 
-    def __init__(self, faults: list[Fault], blocked: str | None = None) -> None:
+    def __init__(self, cluster: Cluster, faults: list[Fault], blocked: str | None = None) -> None:
         super().__init__(("127.0.0.1", PORT + 5), _Handler)
-        self.url = f"http://127.0.0.1:{PORT + 5}/parley"
+        self.cluster = cluster
+        self.url = f"{'https' if cluster.ca else 'http'}://127.0.0.1:{PORT + 5}/parley"
+        if cluster.ca:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(cluster.ca.with_name("n0.crt"), cluster.ca.with_name("n0.key"))
+            self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
         self.faults = faults
         self.arrivals: list[float] = []
         self.cuts = 0
@@ -47,7 +53,7 @@ class _Handler(BaseHTTPRequestHandler):
         if fault == "throttle":
             self.wfile.write(b"HTTP/1.0 429 Too Many Requests\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n")
             return
-        with closing(HTTPConnection("127.0.0.1", PORT, timeout=60)) as node, suppress(OSError, HTTPException):
+        with closing(self.server.cluster.connect(0, timeout=60)) as node, suppress(OSError, HTTPException):
             node.request(self.command, self.path[len("/parley") :], body or None, dict(self.headers))
             response = node.getresponse()
             if fault == "drop":

@@ -42,13 +42,15 @@ def cancelled_waiter_does_not_keep_the_lock(test: Context) -> None:
 @scenario()
 def broken_lock_and_revoked_lease_are_lost(test: Context) -> None:
     client = test.driver()
-    lock, lease = client.start("lock", name="a", ttl_ms=10000), client.start("lease", ttl_ms=10000)
+    lock = client.start("lock", name="a", ttl_ms=10000)
+    lease = None if "lease" in test.without else client.start("lease", ttl_ms=10000)
     lock.first(1)
     test.cluster.call("DELETE", "/locks/a")
     client.start("put", key="a", value=b"1", under=lock.id).fails("lost", "fence_stale")
-    test.cluster.call("DELETE", f"/leases/{lease.first(1)[0]['lease']}")
+    if lease:
+        test.cluster.call("DELETE", f"/leases/{lease.first(1)[0]['lease']}")
+        lease.fails("lost")
     lock.fails("lost")
-    lease.fails("lost")
 
 
 @scenario()
@@ -56,22 +58,26 @@ def holders_and_waiters_survive_node_failures(test: Context) -> None:
     cluster = test.cluster
     for fault in cluster.faults:
         leader, client = cluster.leader(), test.driver()
-        lease, holder = client.start("lease", ttl_ms=8000), client.start("lock", name="a", ttl_ms=8000)
-        client.call("put", key="alive", value=b"1", lease=lease.first(1)[0]["lease"])
+        lease = None if "lease" in test.without else client.start("lease", ttl_ms=8000)
+        holder = client.start("lock", name="a", ttl_ms=8000)
+        if lease:
+            client.call("put", key="alive", value=b"1", lease=lease.first(1)[0]["lease"])
         holder.first(1)
         waiter = client.start("lock", name="a", ttl_ms=8000)
         await_waiters(test, "/locks/a", 1)
         with fault(leader):
             time.sleep(11)  # Longer than the TTL and an election.
-            same(cluster.call("GET", "/kv/alive"), 1)
+            if lease:
+                same(cluster.call("GET", "/kv/alive"), 1)
             client.call("put", key="fenced", value=b"1", under=holder.id)
             same(waiter.events(), [])
             holder.stop()
             waiter.first(1)
             client.call("put", key="fenced", value=b"2", under=waiter.id)
             waiter.stop()
-            lease.stop()
-            same(cluster.call("GET", "/kv/alive"), None)
+            if lease:
+                lease.stop()
+                same(cluster.call("GET", "/kv/alive"), None)
 
 
 @scenario()

@@ -1,6 +1,7 @@
 """Single requests: encoding, paging, failover, retries and credentials."""
 
 import time
+from urllib.parse import quote
 
 from harness import Context, scenario
 from nodes import NODES, same
@@ -35,6 +36,19 @@ def keys_transactions_and_queues(test: Context) -> None:
     same(test.cluster.call("GET", "/queues/mail")["in_flight"], 0)
 
 
+@scenario(quick=True)
+def keys_are_encoded(test: Context) -> None:
+    client = test.driver()
+    for key in ("e/a/../b", "e//x/", "e/ü ?#%2F+&="):
+        revision = client.call("put", key=key, value=BINARY)["revision"]
+        item = client.call("get", key=key)
+        same((item["value"], item["revision"]), (encoded(BINARY), revision))
+        client.call("put", key=key, value=b"1")
+        same(test.cluster.call("GET", f"/kv/{quote(key)}"), 1)
+        client.call("delete", key=key)
+        same(client.call("get", key=key).get("value"), None)
+
+
 @scenario()
 def lists_have_all_pages(test: Context) -> None:
     keys = [f"page/{number:05}" for number in range(10100)]
@@ -44,7 +58,7 @@ def lists_have_all_pages(test: Context) -> None:
 
 @scenario(quick=True)
 def lost_response_is_applied_once(test: Context) -> None:
-    with Proxy(["drop", "drop"]) as proxy:
+    with Proxy(test.cluster, ["drop", "drop"]) as proxy:
         same(test.driver(endpoints=proxy.url).call("increment", key="once")["number"], 1)
         same(proxy.faults, [])
     same(test.cluster.call("GET", "/kv/once"), 1)
@@ -52,7 +66,7 @@ def lost_response_is_applied_once(test: Context) -> None:
 
 @scenario()
 def error_of_a_proxy_is_an_unknown_outcome(test: Context) -> None:
-    with Proxy(["mask"] * 1000) as proxy:
+    with Proxy(test.cluster, ["mask"] * 1000) as proxy:
         client = test.driver(endpoints=proxy.url, timeout="2s")
         client.start("increment", key="masked").fails("outcome_unknown")
     same(test.cluster.call("GET", "/kv/masked"), 1)
@@ -60,14 +74,14 @@ def error_of_a_proxy_is_an_unknown_outcome(test: Context) -> None:
 
 @scenario()
 def retry_after_is_honoured(test: Context) -> None:
-    with Proxy(["throttle"]) as proxy:
+    with Proxy(test.cluster, ["throttle"]) as proxy:
         same(test.driver(endpoints=proxy.url).call("increment", key="n")["number"], 1)
         assert proxy.arrivals[1] - proxy.arrivals[0] >= 1, proxy.arrivals
 
 
 @scenario()
 def deadline_reports_whether_a_write_may_have_been_applied(test: Context) -> None:
-    with Proxy(["drop"] * 1000) as proxy:
+    with Proxy(test.cluster, ["drop"] * 1000) as proxy:
         client = test.driver(endpoints=proxy.url, timeout="2s")
         client.start("increment", key="n").fails("outcome_unknown")
         client.start("get", key="n").fails("unavailable")
@@ -109,6 +123,20 @@ def namespaces_are_separate(test: Context) -> None:
     same(test.cluster.call("GET", "/ns/orders/kv/a"), 1)
     same(test.cluster.call("GET", "/kv/a"), None)
     test.driver(ns="typo").start("get", key="a").fails("namespace_not_found")
+
+
+@scenario(tls=True)
+def wrong_credentials_are_errors(test: Context) -> None:
+    cluster, file = test.cluster, test.cluster.directory / "token"
+    cluster.enable_authentication("read,write=kv:app/*")
+    file.write_text(cluster.create_token()["token"])
+    test.driver(token_file=str(file), timeout="2s").start("increment", key="app/n").fails("unavailable")
+    test.driver(ca=str(cluster.ca)).start("increment", key="app/n").fails("unauthenticated")
+    client = test.driver(ca=str(cluster.ca), token_file=str(file))
+    client.start("lock", name="a", ttl_ms=10000).fails("permission_denied")
+    client.start("mirror", prefix="other/").fails("permission_denied")
+    client.start("work", kind="nap", worker="w").fails("permission_denied")
+    same(client.call("increment", key="app/n")["number"], 1)
 
 
 @scenario(tls=True)

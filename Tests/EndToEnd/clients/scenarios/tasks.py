@@ -67,6 +67,15 @@ def graceful_restarts_run_each_task_once(test: Context) -> None:
 
 
 @scenario()
+def large_result_fails_its_task(test: Context) -> None:
+    test.driver().start("work", kind="nap", worker="w")
+    body = {"kind": "nap", "payload": {"sleep_ms": 0, "fail": False, "large": 1}}
+    task = test.cluster.call("POST", "/tasks", body | {"max_attempts": 1, "timeout_ms": 600000})["id"]
+    reaches(test, task, "failed")
+    reaches(test, add(test, 0), "completed")
+
+
+@scenario()
 def bad_tasks_harm_only_themselves(test: Context) -> None:
     """Of 2,000 tasks, 1 % crash the worker, hang, or return too much."""
 
@@ -102,7 +111,7 @@ def isolated_attempt_counts_only_once_it_has_started(test: Context) -> None:
     task = add(test, 600000, max_attempts=2, timeout_ms=4000)
     test.cluster.call("POST", "/tasks/claim?worker=lost")
     other = add(test, 600000, priority=1, timeout_ms=600000)
-    with Proxy([], blocked="/release") as proxy:
+    with Proxy(test.cluster, [], blocked="/release") as proxy:
         busy = test.driver(endpoints=proxy.url)
         same(busy.start("work", kind="nap", worker="busy", slots=2).first(1), [{"started": other}])
         eventually("the busy worker to release the task", lambda: proxy.has_blocked)
@@ -118,7 +127,7 @@ def isolated_attempt_counts_only_once_it_has_started(test: Context) -> None:
 def isolated_task_waits_for_its_first_heartbeat(test: Context) -> None:
     task = add(test, 0, max_attempts=2, timeout_ms=4000)
     test.cluster.call("POST", "/tasks/claim?worker=lost")
-    with Proxy([], blocked="/heartbeat") as proxy:
+    with Proxy(test.cluster, [], blocked="/heartbeat") as proxy:
         worker = test.driver(endpoints=proxy.url).start("work", kind="nap", worker="w")
         eventually("a heartbeat", lambda: proxy.has_blocked)
         time.sleep(5)
