@@ -42,7 +42,7 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
     @Test(arguments: [
         ("/locks/a/watch?max=0", "bad_request"), ("/locks/a/watch?wait=soon", "bad_duration"),
         ("/locks/a/watch?limit=101", "bad_request"), ("/locks/a/watch?limit=0", "bad_request"),
-        ("/locks/a/watch?from=3", "unknown_parameter"), ("/elections/%FF/watch", "bad_request"),
+        ("/locks/a/watch?from=3", "bad_request"), ("/elections/%FF/watch", "bad_request"),
         ("/elections/\(String(repeating: "x", count: 256))/watch", "bad_request"),
         ("/semaphores/s/watch", "no_such_route"),
     ])

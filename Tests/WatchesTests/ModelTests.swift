@@ -204,6 +204,10 @@ private struct Trial {
     mutating func resume(_ index: Int) {
         var client = clients[index]
         if !client.isGone { members[client.member].watches.remove(client.token) }
+        // The opening bookmark is lost with the connection.
+        members[client.member].effects.removeAll {
+            if case .send(client.token, _) = $0 { true } else { false }
+        }
         client.member = below(3)
         client.socket = []
         client.reportsDrain = false
