@@ -51,6 +51,19 @@ until=$((sent + $(jq .valid_ms "$WORK/long")))
 check "a waiter outlasts its TTL, and gets at least half of one" [ "$until" -gt $((released + 1400)) ]
 check "but no more than the lock has" [ "$until" -le $(($(milliseconds) + 3000)) ]
 
+token=$(post "$P/locks/left/acquire?ttl=1m" | jq .token)
+keyed cancelled -m 1 "$Q/locks/left/acquire?ttl=2m&wait=1m"
+sleep 1
+post "$P/locks/left/release?token=$token" >/dev/null
+same "a client that has disconnected is passed over" next "$(post "$P/locks/left/acquire?owner=next&wait=15s" | jq -r .owner)"
+
+get -o /dev/null "$P/tasks" --json '{"kind":"limited","timeout_ms":60000,"time_limit_ms":20000}'
+claim=$(post "$Q/tasks/claim?worker=w&kinds=limited")
+check "a claim is valid only until its time limit" json_holds '.valid_ms > 15000 and .valid_ms <= 20000' <<<"$claim"
+sleep 1
+check "and so is a heartbeat" json_holds '.valid_ms > 10000 and .valid_ms <= 19000' \
+    <<<"$(post "$Q/tasks/$(jq -r .id <<<"$claim")/heartbeat?token=$(jq .token <<<"$claim")")"
+
 token=$(post "$P/locks/paused/acquire?ttl=1m" | jq .token)
 post "$Q/locks/paused/acquire?ttl=2s&wait=1m" >"$WORK/paused" &
 waiter=$!

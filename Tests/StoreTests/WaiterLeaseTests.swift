@@ -58,6 +58,23 @@ struct WaiterLeaseTests {
         #expect(store.keyspace.coordination.resourceRowCount == 0)
     }
 
+    @Test(arguments: [false, true])
+    func `a waiter that has disconnected gets the lock only if it returns in time`(returns: Bool) {
+        var store = TimedStore.holding()
+        let (left, moved) = (store.queue("left", ttl: 60_000), store.queue("moved", ttl: 60_000))
+        store.renew(otherNode, joining: [moved])
+        for waiter in [left, moved] {
+            store.apply(.act(SuspendWaiter { ($0.waiter, $0.lease) = (waiter, node) }))
+        }
+        store.release()
+        store.advance(4_999)
+        #expect(store.holder == nil && store.queued == ["left", "moved"])
+        if returns { store.renew(node, joining: [left]) }
+        store.renew(otherNode)
+        store.advance(1)
+        #expect(store.holder == (returns ? "left" : "moved"))
+    }
+
     @Test func `a waiter expires although its own lease is renewed`() {
         var store = TimedStore.holding()
         store.apply(.act(GrantLease(LeaseSettings(id: "l", timeToLive: 8_000))))

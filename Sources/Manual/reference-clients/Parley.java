@@ -355,7 +355,8 @@ public final class Parley {
     private void handle(Response claim, Handler handler) throws InterruptedException {
         String id = (String) claim.json().get("id");
         String path = "/tasks/" + encode(id), holder = query("token", claim.number("token"));
-        long ttl = claim.number("timeout_ms");
+        long limit = claim.json().containsKey("time_limit_ms") ? claim.number("time_limit_ms") : Long.MAX_VALUE;
+        long ttl = Math.min(claim.number("timeout_ms"), limit);
         try {
             Object payload = claim.json().get("payload");
             String result = hold(path + "/heartbeat" + holder, claim, ttl, () -> handler.run(id, payload));

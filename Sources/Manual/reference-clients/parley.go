@@ -170,6 +170,7 @@ type reply struct {
 	Payload         json.RawMessage
 	ValidMS         int64 `json:"valid_ms"`
 	TimeoutMS       int64 `json:"timeout_ms"`
+	TimeLimitMS     int64 `json:"time_limit_ms"`
 	end             time.Time
 }
 
@@ -394,6 +395,9 @@ func (c *Client) RunWorker(stop context.Context, kind, worker string, handler Ha
 			continue
 		}
 		path, ttl := "/tasks/"+url.PathEscape(task.ID), time.Duration(task.TimeoutMS)*time.Millisecond
+		if task.TimeLimitMS > 0 {
+			ttl = min(ttl, time.Duration(task.TimeLimitMS)*time.Millisecond)
+		}
 		var result json.RawMessage
 		err = c.hold(ctx, path+"/heartbeat", task, ttl, func(ctx context.Context) (err error) {
 			result, err = handler(ctx, task.ID, task.Payload)

@@ -253,7 +253,8 @@ export class Client {
       });
       if (!claim || claim.status === 204) continue;
       const task = parse(claim);
-      const [path, ttlMs] = [`/tasks/${encode(task.id)}`, task.timeout_ms];
+      const path = `/tasks/${encode(task.id)}`;
+      const ttlMs = Math.min(task.timeout_ms, task.time_limit_ms ?? Infinity);
       const report = (/** @type {string} */ verb, body = "") => // If it fails, the claim expires by itself.
         this.request("POST", `${path}/${verb}`, { query: { token: task.token }, body, timeoutMs: ttlMs })
           .catch((error) => error);

@@ -44,6 +44,17 @@ extension Keyspace {
         }
     }
 
+    /// Returns the timers that end an outcome's claims however often they are renewed.
+    package func limitTimers(ofGrant outcome: Outcome) -> [UInt64] {
+        let ids: [TaskID] =
+            switch outcome.original {
+            case .coordinated(.task(.claimed(let tasks))): tasks.filter { $0.timeLimit != nil }.map(\.id)
+            case .coordinated(.task(.extended(let id, _))): [id]
+            default: []
+            }
+        return ids.compactMap { coordination.task($0)?.limitTimer }.filter { $0 != 0 }
+    }
+
     /// Returns for each of an outcome's grants the action that renews it without shortening it. The action is
     /// nil for a lease whose ID now belongs to another one.
     package func renewals(ofGrant outcome: Outcome, to action: any Action) -> [(any Action)?] {

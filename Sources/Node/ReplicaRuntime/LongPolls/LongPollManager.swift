@@ -25,6 +25,8 @@ package final class LongPollManager: LoopComponent {
     /// Called to retry the oldest request that waits for work from a resource, such as a queue. The `RowKey`
     /// identifies the resource in the replicated state.
     var onRetry: (RowKey) -> Void = { _ in }
+    /// Called when a client that may retry leaves a request that waits in the replicated state.
+    var onLeft: (RequestID) -> Void = { _ in }
 
     init(services: RequestServices) {
         environment = services.environment
@@ -42,7 +44,13 @@ package final class LongPollManager: LoopComponent {
     package func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in waiters.deadline }
         scheduler.on(.deliver) { [self] in resumeDue() }
-        scheduler.onRequestClosed { [self] in if let waiter = waiters.remove($0) { cancel(waiter) } }
+        scheduler.onRequestClosed { [self] handle in
+            guard let waiter = waiters.remove(handle) else { return }
+            cancel(waiter)
+            if case .completion(let request, let plan, _) = waiter.cause, plan.idempotencyKey != nil {
+                onLeft(request)
+            }
+        }
     }
 
     /// Defers a response, or rejects the request if too many are waiting.

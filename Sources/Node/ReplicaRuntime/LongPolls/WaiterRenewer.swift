@@ -64,6 +64,17 @@ final class WaiterRenewer: LoopComponent {
         for lifetime in Array(leases.keys) { leases[lifetime]?.requests.remove(request) }
     }
 
+    /// Keeps a lock from going to a client that has left, and may never repeat its request.
+    func suspend(_ request: RequestID) {
+        guard !waiters.has(.completion(request)),
+            let lifetime = core.keyspace.coordination.lease(ofWaiter: request)?.lifetime
+        else { return }
+        var suspension: SuspendWaiter = SuspendWaiter()
+        suspension.waiter = request
+        suspension.lease = leases[lifetime]?.id ?? .none
+        submitter.submitInternal(.act(AnyAction(suspension)))
+    }
+
     private static func interval(of lifetime: Int64) -> Instant.TimeAmount {
         guard lifetime != noLifetime else { return .seconds(1) }
         return .milliseconds(Int(min(WaiterLease.validity(ofLifetime: lifetime) / 3, maxInterval)))

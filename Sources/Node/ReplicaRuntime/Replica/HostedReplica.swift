@@ -92,6 +92,7 @@ package final class HostedReplica: LoopComponent {
         leadership = LeadershipHandler(
             services: services, peerSender: network.peerSender, longPolls: longPolls, transitions: transitions
         )
+        longPolls.onLeft = { [unowned waiterRenewer] in waiterRenewer.suspend($0) }
         longPolls.onRetry = { [unowned coordination] in coordination.retryOldest(at: $0) }
     }
 

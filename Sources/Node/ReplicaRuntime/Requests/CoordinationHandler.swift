@@ -132,7 +132,7 @@ final class CoordinationHandler: EnvironmentAccess {
     /// Releases the resource that a client acquired, if the client disconnected before the response. A client
     /// with an idempotency key keeps the resource, because it may retry.
     private func releaseUnclaimed(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
-        guard plan.idempotencyKey == nil else { return }
+        guard plan.idempotencyKey == nil else { return renewer.suspend(id) }
         if submitter.isHeld(by: id) { return submitter.abandon(id) }
         // Do not revoke a lease that the request only renewed. It may be another user's, and the disconnected
         // caller's permissions are no longer known. In a namespace, a relay may have repeated it at another

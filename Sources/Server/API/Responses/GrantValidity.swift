@@ -10,6 +10,8 @@ package struct GrantValidity: Sendable, Equatable {
     /// The time from the request to the grant that the node can prove.
     private let waited: Int64
     private let duration: Int64
+    /// What is left of a task's time limit.
+    package var limit: Int64 = .max
     /// For a request that has waited, the longest time that may have passed since the grant.
     let age: Int64
 
@@ -20,7 +22,9 @@ package struct GrantValidity: Sendable, Equatable {
     }
 
     /// `duration` is that of one grant of a batch.
-    func milliseconds(ofDuration duration: Int64? = nil) -> Int64 { waited + (duration ?? self.duration) }
+    func milliseconds(ofDuration duration: Int64? = nil) -> Int64 {
+        waited + min(duration ?? self.duration, limit)
+    }
 }
 
 extension JSONWriter {

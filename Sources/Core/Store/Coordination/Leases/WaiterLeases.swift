@@ -53,6 +53,15 @@ package struct WaiterLease: FieldCodable, Equatable {
     /// From this time on, the waiters no longer count at a barrier.
     var expiresAt: WallTime { WallTime(milliseconds: renewedAt.milliseconds + lifetime) }
 
+    /// Stops all grants until the client returns, for which it has only the shortest retention.
+    fileprivate static func startSuspended(lifetime: Int64, id: RequestID, in state: inout Coordination) {
+        var lease: WaiterLease = WaiterLease()
+        lease.lifetime = lifetime
+        lease.isBlocking = true
+        lease.timer = state.arm(.waiterLease(id), milliseconds: minRetention)
+        state.set(RowKey(.waiterLease, id), lease)
+    }
+
     fileprivate mutating func restartTimer(id: RequestID, in state: inout Coordination) {
         state.disarm(timer)
         timer = state.arm(.waiterLease(id), milliseconds: max(lifetime, Self.minRetention))
@@ -86,6 +95,29 @@ package struct RenewWaiters: Action {
     {
         let time: WallTime = state.lastTime
         state.coordination.renewWaiters(self, id: request, at: time)
+        return Acknowledgement()
+    }
+}
+
+/// Records that the client of a lock's waiter has closed its connection, but may repeat its request.
+package struct SuspendWaiter: Action {
+    package static let code: ActionCode = ActionCode(180, 2)
+    package var waiter: RequestID = .none
+    /// The reporting node's lease. A waiter that has moved to another node's is not suspended.
+    package var lease: RequestID = .none
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&waiter)
+        try f.hidden(&lease)
+    }
+
+    /// Requires no permissions, because no route creates this action.
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? { nil }
+
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> Acknowledgement
+    {
+        state.coordination.suspendWaiter(self, id: request)
         return Acknowledgement()
     }
 }
@@ -173,6 +205,17 @@ extension Coordination {
         lease.restartTimer(id: renewal.lease, in: &self)
         guard old?.isBlocking == true else { return }
         for request in waiters(ofLease: renewal.lease) { markLockDirty(ofWaiter: request) }
+    }
+
+    /// `id` becomes the ID of the waiter's lease.
+    fileprivate mutating func suspendWaiter(_ suspension: SuspendWaiter, id: RequestID) {
+        let waiter: RequestID = suspension.waiter
+        guard let current = leaseID(ofWaiter: waiter), current == waiter || current == suspension.lease,
+            row(of: waiter)?.kind == .lockWaiter, let lifetime = waiterLease(current)?.lifetime
+        else { return }
+        detachWaiter(waiter)
+        attachWaiter(waiter, to: id)
+        WaiterLease.startSuspended(lifetime: lifetime, id: id, in: &self)
     }
 
     private mutating func markLockDirty(ofWaiter request: RequestID) {
