@@ -42,7 +42,7 @@ for encoding in UTF-8 UTF-16LE UTF-16BE; do
 done
 check "a missing file is named" reports 1 missing.json txn "$WORK/missing.json"
 
-check "an empty prefix is rejected" reports 2 "every key" delete --prefix ''
+check "an empty prefix is rejected" reports 2 "is empty" delete --prefix ''
 check "so is a key with a prefix" reports 2 either delete a/1 --prefix c/
 check "a stale fence prevents the deletion" reports 4 token delete --prefix a/ --fence l:1
 same "a prefix is deleted" "deleted 2 keys" "$(parley delete --prefix a/)"

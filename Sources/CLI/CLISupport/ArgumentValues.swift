@@ -137,7 +137,8 @@ package struct Environment: Sendable {
         switch Endpoint.list(text) {
         case .success(let endpoints):
             return try authenticated(endpoints, tokenFile: tokenFile, timeout: timeout)
-        case .failure(let error): throw .usage("--endpoints: \(error)")
+        case .failure(let error):
+            throw .usage("\(flag == nil ? "PARLEY_ENDPOINTS" : "--endpoints"): \(error)")
         }
     }
 
@@ -146,7 +147,6 @@ package struct Environment: Sendable {
         _ flag: String?, namespace: String?, tokenFile: String? = nil, timeout: DurationArgument? = nil
     ) throws(CommandFailure) -> [Endpoint] {
         let nodes = try endpoints(flag, tokenFile: tokenFile, timeout: timeout)
-        guard namespace?.isEmpty != true else { throw .usage("--ns is empty: name a namespace, or default") }
         // A namespace in the URLs of a flag takes precedence over the variable.
         let isNamedByURL = flag != nil && nodes[0].namespace != nil
         guard let name = try isNamedByURL ? namespace : value(namespace, "PARLEY_NS") else { return nodes }

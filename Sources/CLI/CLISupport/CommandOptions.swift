@@ -18,14 +18,18 @@ package struct CommandOption {
     /// Returns the options that a command declares. This takes milliseconds, so it is called only when a
     /// warning may be needed.
     package static func all(of command: any ParsableArguments.Type) -> [CommandOption] {
-        let arguments = (try? JSONValue(parsing: command._dumpHelp()))?["command"]?["arguments"]?.elements
-        return (arguments ?? []).compactMap { argument in
+        declarations(of: command).compactMap { argument in
             guard let name = argument["preferredName"]?["name"]?.string, name != "help", name != "version"
             else { return nil }
             return CommandOption(
                 name: name, isFlag: argument["kind"]?.string == "flag",
                 isRepeating: argument["isRepeating"]?.bool == true)
         }
+    }
+
+    /// Returns the parser's description of each option, flag and positional argument.
+    static func declarations(of command: any ParsableArguments.Type) -> [JSONValue] {
+        (try? JSONValue(parsing: command._dumpHelp()))?["command"]?["arguments"]?.elements ?? []
     }
 }
 

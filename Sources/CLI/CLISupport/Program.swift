@@ -60,6 +60,7 @@ package enum Program {
         do {
             let parsed: (any ParsableCommand)? = try? root.parseAsRoot(arguments)
             if parsed == nil { arguments = CommandAliases.translate(arguments, below: root) }
+            try EmptyArguments.check(arguments, below: root)
             var command: any ParsableCommand = try parsed ?? root.parseAsRoot(arguments)
             let repeated = RepeatedOptions.warnings(for: arguments) {
                 CommandOption.all(of: type(of: command))
@@ -94,7 +95,9 @@ package enum Program {
             }
             return 0
         } catch let failure as CommandFailure {
-            errors("parley: \(failure.message)\n")
+            // A value from a file with Windows line ends would overwrite the start of the line.
+            let scalars: [String] = failure.message.unicodeScalars.map { $0 == "\r" ? "\\r" : String($0) }
+            errors("parley: \(scalars.joined())\n")
             return failure.code.rawValue
         } catch {
             return reportError(error, of: root, arguments, output: output, errors: errors)

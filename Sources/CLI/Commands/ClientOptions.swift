@@ -61,7 +61,6 @@ package final class ClientOptions: ParsableArguments {
     ) throws(CommandFailure) -> ClusterClient<CurlTransport> {
         guard let identityFile else { return try client(environment, tokenFile: tokenFile, waiting: waiting) }
         guard tokenFile == nil else { throw .usage("use either --token-file or --identity-file") }
-        guard !identityFile.isEmpty else { throw .usage("--identity-file is empty") }
         return try client(environment.with(identityFile: identityFile), tokenFile: nil, waiting: waiting)
     }
 

@@ -1,3 +1,4 @@
+import Primitives
 import Text
 
 /// A node's base URL, without a trailing slash, and the credentials to use there.
@@ -66,8 +67,7 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     public static func list(_ text: String) -> Result<[Endpoint], InvalidEndpoint> {
         var endpoints: [Endpoint] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let trimmed = part.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed()
-            let text = String(trimmed)
+            let text: String = part.trimmingWhitespace()
             guard let endpoint = Endpoint(text) else { return .failure(InvalidEndpoint(text: text)) }
             if !endpoints.contains(endpoint) { endpoints.append(endpoint) }
         }
@@ -83,5 +83,5 @@ public struct InvalidEndpoint: Error, Sendable, CustomStringConvertible {
     /// The invalid text.
     public let text: String
     /// A one-line, human-readable description.
-    public var description: String { "\"\(text)\" is not of the form http://host:port" }
+    public var description: String { "\(text.debugDescription) is not of the form http://host:port" }
 }

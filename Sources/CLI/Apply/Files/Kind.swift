@@ -84,8 +84,9 @@ enum Kind: String, CaseIterable {
     /// The values that reset omitted fields, where the API would keep the old ones.
     var resets: KeyValuePairs<String, Tree> {
         switch self {
-        case .namespace: ["shards": Tree(.plain("1")), "max_bytes": .null, "leader_zone": .null]
-        case .user: ["roles": Tree(.list([])), "max_token_ttl": .null]
+        case .namespace:
+            ["shards": Tree(.plain("1")), "max_bytes": Tree(.plain("0")), "leader_zone": Tree(.string(""))]
+        case .user: ["roles": Tree(.list([])), "max_token_ttl": Tree(.string("0s"))]
         default: [:]
         }
     }

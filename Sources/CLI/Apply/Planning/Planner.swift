@@ -104,7 +104,11 @@ struct Planner {
         if change.fields.contains(where: ["replicas", "nodes", "leader_zone"].contains) {
             try checkPlacement(of: resource)
         }
-        let patch: Tree = Tree(.mapping(change.fields.map { Tree.Member(name: $0, value: new[$0] ?? .null) }))
+        let members: [Tree.Member] = change.fields.map { name in
+            let reset: Tree? = Kind.namespace.resets.first { $0.key == name }?.value
+            return Tree.Member(name: name, value: new[name] ?? reset ?? .null)
+        }
+        let patch: Tree = Tree(.mapping(members))
         try add(
             ParleyRequest("PATCH", id.path, json: patch.json), ifMatch: current.etag, change, in: id.namespace
         )

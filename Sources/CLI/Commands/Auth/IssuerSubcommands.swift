@@ -134,7 +134,7 @@ struct BindingSubcommand: ParsableCommand, ListedResource {
         var groupsClaim: String?
         @Option(
             help: ArgumentHelp(
-                "A group's roles, separated by commas; may be repeated.", valueName: "group=roles"))
+                "A group's roles, separated by commas; may be repeated.", valueName: "group=role,…"))
         var group: [String] = []
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions

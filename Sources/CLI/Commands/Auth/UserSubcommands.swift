@@ -69,8 +69,7 @@ struct UserSubcommand: ParsableCommand {
                 if let secret { json.field("password", secret.text) }
                 if noRoles || !roles.isEmpty { json.texts("roles", roles) }
                 if let limit = maxTokenLifetime?.span.milliseconds {
-                    json.name("max_token_ttl")
-                    json.value(maxTokenLifetime?.span == .zero ? .null : .string("\(limit)ms"))
+                    json.field("max_token_ttl", maxTokenLifetime?.span == .zero ? "0s" : "\(limit)ms")
                 }
             }
             try creation.send(

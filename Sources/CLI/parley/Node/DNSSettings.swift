@@ -38,7 +38,6 @@ struct DNSSettings: ParsableArguments {
             }
             return nil
         }
-        guard dnsPublish.isEmpty || !published.isEmpty else { throw .usage("--dns-publish names no service") }
         if let maxLag, maxLag < electionTimeout {
             throw .usage("--dns-max-lag must be at least --election-timeout")
         }
