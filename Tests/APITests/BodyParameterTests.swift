@@ -20,20 +20,19 @@ struct BodyParameterTests {
     }
 
     @Test(arguments: [
-        ("/locks/a/acquire", #"{"ttl":"5m","hold":true,"owner":null}"#, "ttl=5m&hold=true", ""),
-        ("/locks/a/acquire?wait=1s", #"{"ttl_ms":500}"#, "wait=1s&ttl=500ms", ""),
-        ("/locks/a/acquire", "ttl=5m&owner=a+b\r\n", "ttl=5m&owner=a%20b", ""),
-        ("/locks/a/acquire", #"{"owner":"a&ttl=1"}"#, "owner=a%26ttl%3D1", ""),
-        ("/tasks/claim", #"{"kinds":["a","b"]}"#, "kinds=a%2Cb", ""),
-        ("/leases", #"{"TTL":5,"time":1}"#, "ttl=5", #"{"time":1}"#),
-        ("/tasks/cancel", #"{"kind":["a"]}"#, "", #"{"kind":["a"]}"#),
-        ("/leases?ttl=1s", #"{"ttl":"2s"}"#, "ttl=1s", #"{"ttl":"2s"}"#),
-        ("/leases", #"{"ttl":5,"comment":1}"#, "ttl=5", #"{"comment":1}"#),
+        ("/locks/a/acquire", #"{"ttl":"5m","hold":true,"owner":null}"#, "ttl=5m&hold=true"),
+        ("/locks/a/acquire?wait=1s", #"{"ttl_ms":500}"#, "wait=1s&ttl=500ms"),
+        ("/locks/a/acquire", "ttl=5m&owner=a+b\r\n", "ttl=5m&owner=a%20b"),
+        ("/locks/a/acquire", #"{"owner":"a&ttl=1"}"#, "owner=a%26ttl%3D1"),
+        ("/tasks/claim", #"{"kinds":["a","b"]}"#, "kinds=a%2Cb"),
+        ("/leases", #"{"TTL":5,"time":null}"#, "ttl=5"), ("/leases?ttl=1s", #"{"ttl":"1s"}"#, "ttl=1s"),
+        ("/leases", "ttl=5&hold", "ttl=5&hold=true"), ("/leases", "{}", ""), ("/leases", "null", ""),
+        ("/leases", "\n", ""),
     ])
-    func `parameters move to the query`(target: String, body: String, query: String, rest: String) throws {
+    func `parameters move to the query`(target: String, body: String, query: String) throws {
         let moved = try #require(api.movingBodyParameters(of: request(.post, target, body: body)))
         #expect(String(decoding: moved.query, as: UTF8.self) == query)
-        #expect(String(decoding: moved.body, as: UTF8.self) == rest)
+        #expect(moved.body.isEmpty)
     }
 
     @Test(arguments: [
@@ -44,8 +43,16 @@ struct BodyParameterTests {
         #expect(immediate(.delete, "/kv/a", body: body)?.status == 400)
     }
 
-    @Test(arguments: [("{}", false), ("text", true), (#"{"comment":1}"#, true)])
-    func `other content causes a warning`(body: String, warns: Bool) throws {
-        #expect(try write(.delete, "/kv/a", body: body).traits.flags.contains(.hasUnusedBody) == warns)
+    @Test(
+        arguments: [
+            ("/leases?ttl=5", "text", nil), ("/leases?ttl=5", "[1]", nil),
+            ("/leases", #"{"ttl":5,"comment":1}"#, "comment"), ("/leases?ttl=1s", #"{"ttl":"2s"}"#, "ttl"),
+            ("/tasks/cancel", #"{"kind":["a"]}"#, "kind"),
+            ("/tasks/claim?worker=w", #"{"kinds":[]}"#, "kinds"),
+            ("/tasks/claim?worker=w", #"{"kinds":["a",null]}"#, "kinds"), ("/leases?ttl=5", "id=", "id"),
+        ] as [(String, String, String?)])
+    func `content that would be ignored is rejected`(target: String, body: String, name: String?) throws {
+        let response = try #require(immediate(.post, target, body: body))
+        #expect(response.status == 400 && response.json["parameter"]?.string == name)
     }
 }

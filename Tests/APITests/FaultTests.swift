@@ -71,8 +71,8 @@ import Testing
         (#"{"block":true,"seed":9007199254740992}"#, "seed", "invalid"),
         (#"{"delay_ms":{"mx":1}}"#, "delay_ms.mx", "unknown_parameter"),
         (#"{"dorp":0.1}"#, "dorp", "unknown_parameter"),
-        (#"{"block":"yes"}"#, nil, "bad_json"), ("[]", nil, "bad_json"), ("", nil, "bad_json"),
-        (#"{"drop":0.1,"drop":0.2}"#, nil, "bad_json"), (#"{"drop":"0.1"}"#, nil, "bad_json"),
+        (#"{"block":"yes"}"#, "block", "bad_json"), ("[]", nil, "bad_json"), ("", nil, "bad_json"),
+        (#"{"drop":0.1,"drop":0.2}"#, "drop", "bad_json"), (#"{"drop":"0.1"}"#, "drop", "bad_json"),
     ])
     func `an invalid link fault is rejected, naming the field`(
         body: String, field: String?, code: String
@@ -109,7 +109,8 @@ import Testing
         (#"{"from":["n1"]}"#, "to", "invalid"), (#"{"to":["n1"]}"#, "from", "invalid"),
         (#"{"from":["n1"],"to":["n2","n1"]}"#, "to", "invalid"),
         (#"{"from":["n1"],"to":["n2"],"groups":[["n3"]]}"#, "groups", "invalid"),
-        (#"{"group":[["n1"]]}"#, "group", "unknown_parameter"), (#"{"groups":[[1]]}"#, nil, "bad_json"),
+        (#"{"group":[["n1"]]}"#, "group", "unknown_parameter"),
+        (#"{"groups":[[1]]}"#, "groups[0][0]", "bad_json"),
     ])
     func `an invalid partition is rejected`(body: String, field: String?, code: String) throws {
         try expect(.post, "/faults/partition?ttl=1s", body, field, code)

@@ -49,7 +49,7 @@ import Testing
 
     @Test(arguments: [
         ("ttl=0", "bad_duration"), ("ttl=999ms", "bad_duration"), ("ttl=86401", "bad_duration"),
-        ("ttl=-5s", "bad_duration"), ("ttl=soon", "bad_duration"), ("ttl=", "bad_duration"),
+        ("ttl=-5s", "bad_duration"), ("ttl=soon", "bad_duration"), ("ttl=", "bad_request"),
         ("ttl=99999999999999999999h", "bad_duration"), ("", "bad_request"), ("ttl=5s&id=", "bad_request"),
         ("ttl=5s&id=a%00b", "bad_request"), ("ttl=5s&id=a%0Ab", "bad_request"),
         ("ttl=5s&id=%FF", "bad_request"),

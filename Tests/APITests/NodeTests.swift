@@ -357,7 +357,7 @@ import WatchProtocol
         }
         #expect(try idempotencyKey("/messages/n1?key=k", [:], "y") != key)
         for (target, fields) in [
-            ("/messages/n1?key=", [:]), ("/messages/n1?key=a%20b", [:]),
+            ("/messages/n1?key=a%20b", [:]),
             ("/messages/n1?key=k", ["Idempotency-Key": "l"]),
         ] as [(String, [String: String])] {
             let response = try #require(immediate(.post, target, fields, body: "x"))

@@ -48,7 +48,7 @@ import Testing
         ]
         for target in targets {
             let response = try #require(
-                immediate(.post, target, ["Idempotency-Key": "k"], body: "x"), "\(target)")
+                immediate(.post, target, ["Idempotency-Key": "k"], body: "{}"), "\(target)")
             #expect(response.status == 400 && response.json["header"]?.string == "Idempotency-Key")
         }
     }

@@ -97,9 +97,9 @@ import Testing
         #expect(immediate(.put, "/kv/a", ["Transfer-Encoding": "chunked"]) == nil)
     }
 
-    @Test func `the body of a GET or DELETE is ignored`() throws {
-        #expect(immediate(.get, "/kv/a", body: "ignored") == nil)
-        #expect(try write(.delete, "/kv/a", body: "ignored").timeout == .seconds(5))
+    @Test func `the body of a GET or DELETE is not ignored`() {
+        #expect(immediate(.get, "/kv/a", body: "text")?.status == 400)
+        #expect(immediate(.delete, "/kv/a", body: "text")?.status == 400)
     }
 
     @Test(arguments: [("gzip", 415), ("br", 415), ("gzip, identity", 415), ("identity", 0)])

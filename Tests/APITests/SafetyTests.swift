@@ -31,7 +31,7 @@ import Testing
             (HTTP.Method.put, "/kv/a"), (.post, "/kv/a?op=incr"), (.delete, "/kv/a"), (.post, "/messages/n1"),
             (.post, "/leader/transfer"), (.post, "/inbox/n1/ack?id=1"), (.post, "/compact?keep=1"),
         ] {
-            let response = answer(api.plan(for: request(method, target, ["Origin": origin], body: "x")))
+            let response = answer(api.plan(for: request(method, target, ["Origin": origin], body: "{}")))
             #expect((response == nil) == isAllowed, "\(method) \(target)")
             if !isAllowed {
                 #expect(response?.status == 403)

@@ -96,7 +96,7 @@ import Testing
     @Test(
         arguments: [
             (#"[]"#, 400, "bad_json", nil),
-            (#"{"if":[],"then":[],"then":[]}"#, 400, "bad_json", nil),
+            (#"{"if":[],"then":[],"then":[]}"#, 400, "bad_json", "then"),
             (#"{"if":[]}"#, 422, "invalid", "then"),
             (#"{"then":[{}]}"#, 422, "invalid", "then[0]"),
             (#"{"then":[{"get":{"key":"a"},"put":{"key":"a","value":""}}]}"#, 422, "invalid", "then[0]"),
@@ -119,7 +119,7 @@ import Testing
             (#"{"if":[{"revision":1}],"then":[]}"#, 422, "invalid", "if[0].key"),
             (#"{"if":[{"key":"a","count":1}],"then":[]}"#, 422, "invalid", "if[0]"),
             (#"{"if":[{"prefix":"a","revision":1}],"then":[]}"#, 422, "invalid", "if[0].key"),
-            (#"{"if":[{"key":"a","revision":-1}],"then":[]}"#, 400, "bad_json", nil),
+            (#"{"if":[{"key":"a","revision":-1}],"then":[]}"#, 400, "bad_json", "if[0].revision"),
             (#"{"then":[{"put":{"key":"a","value":"1"}},{"delete":{"key":"a"}}]}"#, 422, "invalid", nil),
         ] as [(String, Int, String, String?)])
     func `an invalid transaction is rejected with the field path`(

@@ -17,7 +17,7 @@ struct AuthRequestBody {
             json = .object([])
             return
         }
-        do { json = try JSONValue(parsing: request.http.body) } catch { throw Problem(reading: error) }
+        json = try JSONValue(body: request.http.body)
         guard case .object(let members) = json else { throw Problem.invalid("", "must be an object") }
         for member in members where !names.contains(member.name) {
             throw Problem.unknownMember(member.name, among: names)
@@ -25,7 +25,7 @@ struct AuthRequestBody {
     }
 
     func text(_ name: String) throws(Problem) -> String? {
-        guard let value = json[name], value != .null else { return nil }
+        guard let value = json[name] else { return nil }
         guard let text = value.string else { throw Problem.invalid(name, "must be a string") }
         return text
     }
@@ -37,7 +37,7 @@ struct AuthRequestBody {
     }
 
     func names(_ name: String) throws(Problem) -> [String]? {
-        guard let value = json[name], value != .null else { return nil }
+        guard let value = json[name] else { return nil }
         guard case .array(let elements) = value, elements.count <= 100 else {
             throw Problem.invalid(name, "must be a list of at most 100 names")
         }
@@ -78,7 +78,7 @@ struct AuthRequestBody {
     func ttl(_ name: String = "ttl", maxHours hours: Int64) throws(Problem) -> Int64? {
         let text: String
         switch json[name] {
-        case nil, .null: return nil
+        case nil: return nil
         case .string(let string): text = string
         case .integer(let seconds): text = "\(seconds)"
         default: text = ""

@@ -84,7 +84,7 @@ extension AuthRequestBody {
     }
 
     private func optional(_ name: String, maxBytes: Int = maxTextBytes) throws(Problem) -> String? {
-        guard let value = json[name], !value.isNull else { return nil }
+        guard let value = json[name] else { return nil }
         return try Self.text(of: value, at: name, maxBytes: maxBytes)
     }
 
@@ -101,7 +101,7 @@ extension AuthRequestBody {
     }
 
     private func texts(_ name: String) throws(Problem) -> [String] {
-        guard let value = json[name], !value.isNull else { return [] }
+        guard let value = json[name] else { return [] }
         guard let elements = value.elements, elements.count <= Self.maxListed else {
             throw Problem.invalid(name, "must be a list of at most \(Self.maxListed) strings")
         }
@@ -112,7 +112,7 @@ extension AuthRequestBody {
 
     /// The members are sorted, so that their order does not change the ETag.
     private func members(_ name: String, limit: Int) throws(Problem) -> [JSONValue.Member] {
-        guard let value = json[name], !value.isNull else { return [] }
+        guard let value = json[name] else { return [] }
         guard let members = value.members, members.count <= limit, members.allSatisfy({ !$0.name.isEmpty })
         else {
             throw Problem.invalid(name, "must be an object of at most \(limit) members with non-empty names")

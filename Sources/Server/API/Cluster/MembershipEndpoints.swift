@@ -144,13 +144,16 @@ extension RouteEntry {
         var (change, isDryRun) = (
             ChangeMembers { $0.removesUnlisted = true }, try request.parameters.flag(.dryRun)
         )
-        let json: JSONValue
-        do { json = try JSONValue(parsing: request.http.body) } catch { throw Problem(reading: error) }
-        guard case .object(let fields) = json else { throw Problem.invalid("members", "is required") }
+        let json: JSONValue = try JSONValue(body: request.http.body)
+        guard let fields = json.members, json["members"] != nil else {
+            throw Problem.invalid("members", "is required")
+        }
         for member in fields {
             switch (member.name, member.value) {
             case ("members", .array(let items)):
-                for item in items { change.specs.append(try spec(item)) }
+                for (index, item) in items.enumerated() {
+                    change.specs.append(try spec(item, "members[\(index)]"))
+                }
             case ("dry_run", .bool(let flag)): isDryRun = flag
             case ("members", _), ("dry_run", _): throw Problem.invalid(member.name, "has the wrong type")
             default: throw Problem.unknownMember(member.name, among: ["members", "dry_run"])
@@ -159,10 +162,8 @@ extension RouteEntry {
         return (change, isDryRun)
     }
 
-    private static func spec(_ json: JSONValue) throws(Problem) -> MemberSpec {
-        guard case .object(let fields) = json else {
-            throw Problem.invalid("members", "must contain objects")
-        }
+    private static func spec(_ json: JSONValue, _ path: String) throws(Problem) -> MemberSpec {
+        guard case .object(let fields) = json else { throw Problem.invalid(path, "must be an object") }
         var member = MemberFields()
         for field in fields {
             switch (field.name, field.value) {
@@ -170,10 +171,12 @@ extension RouteEntry {
             case ("peer_url", .string(let text)): member.url = text
             case ("role", .string(let text)):
                 member.role = RequestedRole(.text(text))
-                if member.role == nil { throw Problem.invalid("role", "must be voter or learner") }
+                if member.role == nil { throw Problem.invalid(path + ".role", "must be voter or learner") }
             case ("name", _), ("peer_url", _), ("role", _):
-                throw Problem.invalid(field.name, "must be a string")
-            default: throw Problem.unknownMember(field.name, among: ["name", "peer_url", "role"])
+                throw Problem.invalid("\(path).\(field.name)", "must be a string")
+            default:
+                throw Problem.unknownMember(
+                    field.name, under: path + ".", among: ["name", "peer_url", "role"])
             }
         }
         return try member.spec(.either)

@@ -19,7 +19,7 @@ extension HTTPAPI {
                 var reader = try JSONReader(request.http.body)
                 try fields.read(&reader)
                 try reader.finish()
-            } catch { throw Problem(reading: error) }
+            } catch { throw Problem(reading: error, in: request.http.body) }
             return .observe(try fields.stamp(named: nil))
         default: preconditionFailure("\(route) is not a clock route")
         }
@@ -34,7 +34,7 @@ extension HTTPAPI {
         do {
             var reader = try JSONReader(request.http.body)
             try reader.beginObject()
-            while let name = try reader.nextName() {
+            while let name = try reader.nextField() {
                 guard name == "a" || name == "b" else {
                     throw Problem(
                         .unknownParameter,
@@ -43,10 +43,10 @@ extension HTTPAPI {
                         """
                     ).with("parameter", .text(readable(name.utf8)))
                 }
-                try stamps[name, default: StampFields()].read(&reader)
+                try stamps[name, default: StampFields()].read(&reader, under: name + ".")
             }
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: request.http.body) }
         guard let first = stamps["a"], let second = stamps["b"] else {
             throw StampFields.missing(stamps["a"] == nil ? "a" : "b")
         }
@@ -117,20 +117,21 @@ private struct StampFields {
     private var hybrid: HybridTime?
     private var vector: VectorTime?
 
-    mutating func read(_ reader: inout JSONReader) throws {
+    mutating func read(_ reader: inout JSONReader, under path: String = "") throws {
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "lamport": lamport = try reader.uint64()
             case "hlc":
                 let text = try reader.bytes()
                 guard let time = HybridTime(text) else {
                     throw Problem.invalid(
-                        "hlc", "must look like 2026-11-22T10:52:33.120Z/0003, not '\(readable(text))'")
+                        path + "hlc",
+                        "must look like 2026-11-22T10:52:33.120Z/0003, not '\(readable(text))'")
                 }
                 hybrid = time
             case "vector": vector = try Self.vector(&reader)
-            default: throw Problem.unknownMember(name, among: ["lamport", "hlc", "vector"])
+            default: throw Problem.unknownMember(name, under: path, among: ["lamport", "hlc", "vector"])
             }
         }
     }
@@ -138,7 +139,7 @@ private struct StampFields {
     private static func vector(_ reader: inout JSONReader) throws -> VectorTime {
         var counts: [String: UInt64] = [:]
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             guard (1...256).contains(name.utf8.count) else {
                 throw Problem.invalid("vector", "has a process name that is empty or longer than 256 bytes")
             }

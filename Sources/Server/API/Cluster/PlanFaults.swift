@@ -34,7 +34,9 @@ extension HTTPAPI {
             }
             try expectJSON(request.http)
             var fields = LinkFields()
-            do { try fields.read(request.http.body) } catch { throw Problem(reading: error) }
+            do {
+                try fields.read(request.http.body)
+            } catch { throw Problem(reading: error, in: request.http.body) }
             guard fields.effect.hasEffect else {
                 throw Problem.invalid(
                     "drop", "or another effect is required: set drop, delay_ms, duplicate, reorder or block"
@@ -49,7 +51,9 @@ extension HTTPAPI {
     private func partition(_ request: RequestContext) throws(Problem) -> FaultPlan.Action {
         try expectJSON(request.http)
         var fields = PartitionFields()
-        do { try fields.read(request.http.body) } catch { throw Problem(reading: error) }
+        do {
+            try fields.read(request.http.body)
+        } catch { throw Problem(reading: error, in: request.http.body) }
         let ttl = try ttl(request, fields.ttl)
         if let from = fields.from, let to = fields.to {
             guard fields.groups == nil, fields.bridge == nil else {
@@ -132,7 +136,7 @@ private struct LinkFields {
     mutating func read(_ json: [UInt8]) throws {
         var reader = try JSONReader(json)
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "drop": effect.drop = try Self.probability(&reader, name)
             case "duplicate": effect.duplicate = try Self.probability(&reader, name)
@@ -167,7 +171,7 @@ private struct LinkFields {
         var bounds: [String: Instant.TimeAmount] = [:]
         var distribution = FaultDelay.Distribution.uniform
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "min", "max": bounds[name] = try milliseconds(&reader, "delay_ms.\(name)")
             case "dist":
@@ -209,7 +213,7 @@ private struct PartitionFields {
     mutating func read(_ json: [UInt8]) throws {
         var reader = try JSONReader(json)
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "groups":
                 var groups: [[String]] = []

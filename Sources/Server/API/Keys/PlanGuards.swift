@@ -32,7 +32,7 @@ extension TransactionReader {
         var subject: Subject?
         var fields = LockAndLeaseFields()
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             if try target.parseMember(name, &reader) || parseLockOrLeaseMember(name, path, &fields) {
                 continue
             }
@@ -158,7 +158,7 @@ extension TransactionReader {
         guard try reader.peek() == .object else { return (.equal, try read(&reader)) }
         var found: (Transaction.Comparison, Value)?
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             guard let index = Self.comparators.firstIndex(of: name) else {
                 throw Problem.unknownMember(name, under: path + ".", among: Self.comparators)
             }

@@ -238,7 +238,7 @@ private struct LineFields {
         do {
             var reader = try JSONReader(line)
             try reader.beginObject()
-            while let name = try reader.nextName() {
+            while let name = try reader.nextField() {
                 switch name {
                 case "key": try Self.set(&key, reader.bytes(), name)
                 case "key_b64": try Self.set(&key, reader.base64(), name)
@@ -261,7 +261,7 @@ private struct LineFields {
                 }
             }
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: line) }
     }
 
     private static func set(_ field: inout [UInt8]?, _ bytes: [UInt8], _ name: String) throws(Problem) {

@@ -109,7 +109,7 @@ extension HTTPAPI {
 
     private func readDelimiter(_ parameters: Parameters, into query: inout RangeQuery) throws(Problem) {
         guard let delimiter = parameters[.delimiter] else { return }
-        guard !delimiter.isEmpty, delimiter.count <= 64 else {
+        guard delimiter.count <= 64 else {
             throw parameters.invalid(.delimiter, delimiter, "must be 1 to 64 bytes")
         }
         query.delimiter = delimiter

@@ -58,7 +58,7 @@ struct TransactionReader {
                 ).with("key", .bytes(key))
             }
             return transaction
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: json) }
     }
 
     private init(reader: JSONReader, limits: HTTPAPI.Limits) {
@@ -70,7 +70,7 @@ struct TransactionReader {
         var conditions: [Transaction.Condition] = []
         var (then, otherwise): ([Transaction.Step]?, [Transaction.Step]?) = (nil, nil)
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "if": conditions = try list(path + "if") { try $0.condition($1) }
             case "then": then = try list(path + "then") { try $0.step($1) }
@@ -105,7 +105,7 @@ struct TransactionReader {
     private mutating func step(_ path: String) throws -> Transaction.Step {
         var step: Transaction.Step?
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             guard step == nil else { throw Problem.invalid(path, "contains more than one operation") }
             let path = "\(path).\(name)"
             switch name {
@@ -131,7 +131,7 @@ struct TransactionReader {
         var returnsPrevious = false
         var lease: LeaseChoice?
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "value" where value == nil: value = try reader.bytes()
             case "value_b64" where value == nil: value = try reader.base64()
@@ -182,7 +182,7 @@ struct TransactionReader {
         var target = Target(path)
         var limit: UInt64?
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             if try target.parseMember(name, &reader) { continue }
             guard name == "limit" else {
                 throw Problem.unknownMember(name, under: path + ".", among: Target.names + ["limit"])
@@ -203,7 +203,7 @@ struct TransactionReader {
         var target = Target(path)
         var (returnsPrevious, all) = (false, false)
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             if try target.parseMember(name, &reader) { continue }
             switch name {
             case "prev": returnsPrevious = try reader.bool()
@@ -216,6 +216,7 @@ struct TransactionReader {
             return .delete(key: try target.key(limits), returnPrevious: returnsPrevious)
         }
         if returnsPrevious { throw Problem.invalid(path + ".prev", "can only be used with key") }
+        if target.hasEmptyStart { throw Problem.invalid(path + ".start", "is empty") }
         let range = all && !target.isRange ? .all : try target.range(limits)
         guard (range == .all) == all else {
             throw Problem.invalid(path, "must have \"all\":true if and only if it deletes every key")
@@ -227,7 +228,7 @@ struct TransactionReader {
         var target = Target(path)
         var by: Int64 = 1
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "by": by = try reader.int64()
             case "key", "key_b64": _ = try target.parseMember(name, &reader)
@@ -244,7 +245,7 @@ struct TransactionReader {
         var body: [UInt8]?
         var message = NewMessage()
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "queue": queue = try queueName(path)
             case "body" where body == nil: body = try reader.bytes()
@@ -286,7 +287,7 @@ struct TransactionReader {
     private mutating func acknowledge(_ path: String) throws -> Transaction.Step {
         var (queue, receipt): (String?, Receipt?) = (nil, nil)
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "queue": queue = try queueName(path)
             case "receipt":
@@ -333,6 +334,7 @@ struct Target {
     init(_ path: String) { self.path = path }
 
     var isRange: Bool { prefix != nil || start != nil || end != nil }
+    var hasEmptyStart: Bool { start?.isEmpty == true }
     /// Whether neither a key nor a range was specified.
     var isEmpty: Bool { key == nil && !isRange }
 

@@ -26,7 +26,7 @@ extension HTTPAPI {
                 messages.append(try parseListElement(&reader, messages.count, request))
             }
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: request.http.body) }
         guard !messages.isEmpty else { throw Problem(.badRequest, "the list of messages is empty") }
         var keys: Set<String> = []
         for (index, message) in messages.enumerated() {
@@ -55,7 +55,9 @@ extension HTTPAPI {
                     "\(message.delivery.rawValue) messages must be sent individually, not in a list")
             }
             return message
-        } catch { throw Problem(reading: error).with("index", .number(UInt64(index))) }
+        } catch {
+            throw Problem(reading: error, in: request.http.body).with("index", .number(UInt64(index)))
+        }
     }
 
     /// Renders each message's delivery status, or the first message's error if all were rejected.

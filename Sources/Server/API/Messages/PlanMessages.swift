@@ -156,21 +156,23 @@ extension HTTPAPI {
                 + "it")
     }
 
-    /// Rejects a message whose body, channel or sender name is too long.
+    /// Rejects a message whose body, channel or sender name has an invalid length.
     func check(_ body: [UInt8], channel: String?, from: String?) throws(Problem) {
         guard body.count <= settings.limits.messageBytes else {
             throw Problem(
                 .contentTooLarge,
                 "a message must be at most \(settings.limits.messageBytes) bytes; this one has \(body.count)")
         }
-        for (field, text) in [("channel", channel), ("from", from)] where text?.utf8.count ?? 0 > 256 {
-            throw Problem(.badRequest, "\(field) must be at most 256 bytes")
+        for (field, text) in [("channel", channel), ("from", from)] {
+            guard 1...256 ~= text?.utf8.count ?? 1 else {
+                throw Problem(.badRequest, "\(field) must be 1 to 256 bytes")
+            }
         }
     }
 
     func channel(_ parameters: Parameters) throws(Problem) -> String? {
         guard let channel = try parameters.text(.channel) else { return nil }
-        guard !channel.isEmpty, channel.utf8.count <= 256 else {
+        guard channel.utf8.count <= 256 else {
             throw Problem(.badRequest, "channel must be 1 to 256 bytes")
         }
         return channel
@@ -216,14 +218,14 @@ struct MessageFields {
             var reader = try JSONReader(json)
             try read(&reader)
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: json) }
     }
 
     /// Parses one JSON message object and leaves the reader positioned after it. Throws `JSONError` or
     /// `Problem`.
-    mutating func read(_ reader: inout JSONReader) throws {
+    mutating func read(_ reader: inout JSONReader, under path: String = "") throws {
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "to": to = try Self.recipients(&reader)
             case "channel": channel = try reader.string()
@@ -234,7 +236,7 @@ struct MessageFields {
             case "body": try setBody(reader.bytes())
             case "body_b64": try setBody(reader.base64())
             case "key": key = try reader.string()
-            default: throw Problem.unknownMember(name, among: Self.names)
+            default: throw Problem.unknownMember(name, under: path, among: Self.names)
             }
         }
     }

@@ -175,7 +175,7 @@ private struct StepFields {
         do {
             var reader = try JSONReader(json)
             try reader.beginObject()
-            while let name = try reader.nextName() {
+            while let name = try reader.nextField(keeping: "state") {
                 switch name {
                 case "take":
                     try reader.beginArray()
@@ -185,14 +185,14 @@ private struct StepFields {
                     try reader.beginArray()
                     while try reader.nextElement() {
                         var message = MessageFields()
-                        try message.read(&reader)
+                        try message.read(&reader, under: "send[\(messages.count)].")
                         messages.append(message)
                     }
                 default: throw Problem.unknownMember(name, among: Self.names)
                 }
             }
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: json) }
     }
 
     private mutating func addConsumedID(_ text: String) throws(Problem) {

@@ -47,6 +47,8 @@ package enum RouteScope: Sendable, Equatable {
                     ? .namespace : .cluster
             case "", "messages", "inbox", "participants", "broadcast", "events", "state", "peer", "api", "ui":
                 .unsupported
+            // The namespace's own error shows the right call, which must stay in the namespace.
+            case let first where GuessRule.foreignRoots.contains(first): .namespace
             default: .cluster
             }
     }

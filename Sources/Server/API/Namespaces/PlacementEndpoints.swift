@@ -78,7 +78,7 @@ extension RouteEntry {
                 throw Problem.invalid("repair_after", "must be from 1s to 8760h, for example 30s, 5m or 1h")
             }
         }
-        if let value = body.json["paused"], value != .null {
+        if let value = body.json["paused"] {
             guard let isPaused = value.bool else { throw Problem.invalid("paused", "must be true or false") }
             action.isPaused = isPaused
         }

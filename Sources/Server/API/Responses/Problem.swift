@@ -53,17 +53,6 @@ public struct Problem: Error, Sendable {
         if code.status == 503 || code.status == 504 || code.status == 429 { retryAfter = 1 }
     }
 
-    /// Converts an error from parsing a JSON body. `error` is expected to be a `JSONError` or already a
-    /// `Problem`.
-    init(reading error: any Error) {
-        switch error {
-        case let problem as Problem: self = problem
-        case let error as JSONError:
-            self = Problem(.badJSON, error.description).with("offset", .number(UInt64(error.offset)))
-        default: preconditionFailure("neither a JSON error nor a problem: \(error)")
-        }
-    }
-
     /// Returns a validation error. `message` continues a sentence that starts with the field's name.
     static func invalid(_ field: String, _ message: String) -> Problem {
         Problem(.invalid, "\(field.isEmpty ? "the body" : field) \(message)")

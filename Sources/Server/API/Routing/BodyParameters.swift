@@ -1,6 +1,6 @@
 package import HTTP
 import JSON
-import Primitives
+import Store
 
 /// Lets a JSON object or a form carry the parameters of a route that has no other use for its body.
 enum BodyParameters {
@@ -8,8 +8,6 @@ enum BodyParameters {
     private static let maxBytes: Int = 8 << 10
     private static let maxMembers: Int = 32
     private static let millisecondsSuffix: String = "_ms"
-    private static let listNames: Set<String> = ["kinds", "labels", "fence", "tag", "exclude"]
-    private static let conditionPrefixes: [String] = ["if", "rev", "version", "cas"]
 
     /// The routes whose body is a value or a document.
     static let exemptRoutes: Set<String> = [
@@ -22,64 +20,54 @@ enum BodyParameters {
         "bootstrap", "putIssuer", "putBinding", "loginWithJWT", "signOn",
     ]
 
-    /// Moves the parameters to the query. Whatever remains in the body is not used.
-    ///
-    /// Webhooks and heartbeats may send any content. Only a deletion is rejected for what looks like a
-    /// mistaken parameter, because it could be a condition.
+    /// Moves the parameters to the query, and rejects a body with any other content.
     static func move(in request: inout HTTP.Request, on route: RouteEntry) throws(Problem) {
-        let isStrict: Bool = route.method == .delete
-        guard let query = try? Query(parsing: request.query) else { return }
-        guard let members = members(of: request.body), members.count <= maxMembers else {
-            guard isStrict, request.body.prefix(maxBytes).contains(where: "{=".utf8.contains) else { return }
+        let query: Query = try Parameters.query(request.query)
+        guard let members = members(of: request.body, on: route), members.count <= maxMembers else {
             throw Problem(
-                .badRequest, "the body must be a JSON object or a URL-encoded form of up to \(maxBytes) bytes"
-            )
+                .badRequest,
+                "\(route.method.name) \(route.pattern) has no use for this body; it may only have "
+                    + "parameters, as a JSON object or a form of up to \(maxBytes) bytes")
         }
-        let names: [String] = route.parameters.map(\.rawValue)
-        var unused: [JSONValue.Member] = []
         for member in members where member.value != .null {
             let hasUnit: Bool = member.name.hasSuffix(millisecondsSuffix)
             let name: String = member.name.dropLast(hasUnit ? millisecondsSuffix.count : 0).lowercased()
-            // A misspelt name gets the same error as in the query.
-            guard names.contains(name) || isStrict && resembles(name, oneOf: names),
-                var value = text(of: member.value, named: name)
-            else {
-                if isStrict, names.contains(name) { throw Problem(.badRequest, "\(name) must be one value") }
-                unused.append(member)
-                continue
+            guard let parameter = Parameter.byName[name], route.parameters.contains(parameter) else {
+                throw Parameters.unknown(member.name, on: route)
+            }
+            guard var value = text(of: member.value, isList: parameter.isList) else {
+                throw Problem(.badRequest, "\(name) must be one value").with("parameter", .text(name))
             }
             if hasUnit { value += "ms".utf8 }
             if let given = query[name] {
-                if given.value != value { unused.append(member) }
-                continue
+                if given.value == value { continue }
+                throw Problem(.badRequest, "\(name) differs between the query and the body")
+                    .with("parameter", .text(name))
             }
             if !request.query.isEmpty { request.query += "&".utf8 }
-            PercentEncoding.encode(name.utf8, into: &request.query)
-            request.query += "=".utf8
+            request.query += "\(name)=".utf8
             PercentEncoding.encode(value, into: &request.query)
         }
-        request.body = unused.isEmpty ? [] : JSONValue.object(unused).serialized()
+        request.body = []
     }
 
-    private static func resembles(_ name: String, oneOf names: [String]) -> Bool {
-        (names + conditionPrefixes).contains { name.hasPrefix($0) }
-            || closestMatch(to: name, among: names) != nil
-    }
-
-    /// Returns nil if the body is neither an object nor a form.
-    private static func members(of body: [UInt8]) -> [JSONValue.Member]? {
+    /// Returns nil if the body is neither an object, nor a form, nor blank.
+    private static func members(of body: [UInt8], on route: RouteEntry) -> [JSONValue.Member]? {
         guard body.count <= maxBytes else { return nil }
-        if let json = try? JSONValue(parsing: body) { return json.members }
+        if let json = try? JSONValue(parsing: body) { return json.isNull ? [] : json.members }
         let line: [UInt8] = body.filter { !"\r\n".utf8.contains($0) }
-        guard line.contains(UInt8(ascii: "=")), let form = try? Query(parsing: line),
+        guard line.isEmpty || line.contains(UInt8(ascii: "=")), let form = try? Query(parsing: line),
             form.parameters.allSatisfy({ $0.text != nil && $0.name.first?.isLetter == true })
         else { return nil }
-        return form.parameters.map { JSONValue.Member($0.name, .string($0.text ?? "")) }
+        return form.parameters.map { item in
+            let isBareFlag: Bool = !item.hasValue && Parameter.byName[item.name].map(route.isFlag) == true
+            return JSONValue.Member(item.name, isBareFlag ? .bool(true) : .string(item.text ?? ""))
+        }
     }
 
-    private static func text(of value: JSONValue, named name: String) -> [UInt8]? {
-        let elements: [JSONValue] = (listNames.contains(name) ? value.elements : nil) ?? [value]
-        guard !elements.isEmpty, elements.allSatisfy({ $0.members == nil && $0.elements == nil }) else {
+    private static func text(of value: JSONValue, isList: Bool) -> [UInt8]? {
+        let elements: [JSONValue] = (isList ? value.elements : nil) ?? [value]
+        guard elements.allSatisfy({ $0.members == nil && $0.elements == nil && !$0.isNull }) else {
             return nil
         }
         let texts: [[UInt8]] = elements.map { $0.string.map { Array($0.utf8) } ?? $0.serialized() }
@@ -95,6 +83,10 @@ extension HTTPAPI {
             let entry = route(of: request)?.entry, !entry.readsBody
         else { return nil }
         var moved: HTTP.Request = request
+        if let kind = entry.settingKind, request.method == .put || request.method == .patch {
+            let name: [UInt8] = capture(of: request, on: entry) ?? []
+            moved.body = kind.settings(in: request.body, of: name) ?? request.body
+        }
         do { try BodyParameters.move(in: &moved, on: entry) } catch { return nil }
         return moved
     }

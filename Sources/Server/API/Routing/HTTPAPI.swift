@@ -162,7 +162,7 @@ public struct HTTPAPI: Sendable {
             if request.method.isSafe, plan.hasSideEffects { try hosts.rejectCrossSite(request) }
             return (plan, route)
         } catch {
-            return (.response(earlyResponse(error, traits: traits)), route)
+            return (.response(earlyResponse(suggestingCall(error, for: request), traits: traits)), route)
         }
     }
 
@@ -252,6 +252,10 @@ public struct HTTPAPI: Sendable {
         return match.handler
     }
 
+    func hasRoute(_ method: HTTP.Method, _ path: [UInt8]) -> Bool {
+        if case .found = storage.router.match(method, path) { true } else { false }
+    }
+
     /// Returns the values of the placeholders in the route's path pattern; nil if the path does not match.
     func captures(of path: [UInt8], on entry: RouteEntry) -> Captures? {
         guard case .found(_, let captures) = storage.router.match(entry.method, path) else { return nil }
@@ -266,7 +270,6 @@ public struct HTTPAPI: Sendable {
         if !entry.readsBody, !request.body.isEmpty {
             var moved: HTTP.Request = request
             try BodyParameters.move(in: &moved, on: entry)
-            if !exchange(&moved.body, with: []).isEmpty { traits.flags.insert(.hasUnusedBody) }
             return try plan(routeIndex, capture: capture, second: second, request: moved, traits: &traits)
         }
         let parameters = try accept(request, on: entry, traits: &traits)

@@ -22,11 +22,7 @@ struct Parameters {
     init(_ raw: [UInt8], of route: RouteEntry) throws(Problem) {
         if raw.isEmpty || readPlain(raw, of: route) { return }
         values = []
-        let query: Query
-        do { query = try Query(parsing: raw) } catch {
-            throw Problem(.badRequest, "the query string is invalid: \(Self.explain(error))")
-        }
-        for parameter in query.parameters {
+        for parameter in try Self.query(raw).parameters {
             guard let name = Parameter.byName[parameter.name], route.parameters.contains(name) else {
                 throw Self.unknown(parameter.name, on: route)
             }
@@ -34,7 +30,16 @@ struct Parameters {
                 throw Problem(.badRequest, "\(name.rawValue) is given twice")
                     .with("parameter", .text(name.rawValue))
             }
+            if route.lacksValue(name, parameter.value, hasEqualsSign: parameter.hasValue) {
+                throw Problem(empty: name, parameter.value, on: route)
+            }
             values.append((name, parameter.value))
+        }
+    }
+
+    static func query(_ raw: [UInt8]) throws(Problem) -> Query {
+        do { return try Query(parsing: raw) } catch {
+            throw Problem(.badRequest, "the query string is invalid: \(explain(error))")
         }
     }
 
@@ -45,7 +50,8 @@ struct Parameters {
         while start <= raw.count {
             let part = Query.split(raw, at: start)
             guard let name = route.parameter(named: raw[part.name]), self[name] == nil,
-                let value = PercentEncoding.decode(raw[part.value], plusIsSpace: true)
+                let value = PercentEncoding.decode(raw[part.value], plusIsSpace: true),
+                !route.lacksValue(name, value, hasEqualsSign: part.value.lowerBound > part.name.upperBound)
             else { return false }
             values.append((name, value))
             start = part.value.upperBound + 1
@@ -61,7 +67,7 @@ struct Parameters {
         }
     }
 
-    private static func unknown(_ name: String, on route: RouteEntry) -> Problem {
+    static func unknown(_ name: String, on route: RouteEntry) -> Problem {
         let shown = readable(name.utf8)
         let names = route.parameters.map(\.rawValue)
         let path = "\(route.method.name) \(route.pattern)"

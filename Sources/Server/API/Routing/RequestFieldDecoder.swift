@@ -63,13 +63,15 @@ struct RequestFieldDecoder: FieldVisitor {
         if request.http.body.isEmpty { return }
         do {
             var reader = try JSONReader(request.http.body)
-            try reader.beginObject()
-            while let name = try reader.nextName() {
-                members?.append((name, reader))
-                try reader.skip()
+            if try !reader.null() {
+                try reader.beginObject()
+                while let name = try reader.nextField() {
+                    members?.append((name, reader))
+                    try reader.skip()
+                }
             }
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: request.http.body) }
     }
 
     mutating func callAsFunction<Value: FieldValue>(
@@ -167,7 +169,7 @@ struct RequestFieldDecoder: FieldVisitor {
         known.append(name)
         guard var reader = members?.first(where: { $0.name == name })?.reader else { return }
         do {
-            let shown = try Self.read(&reader, Value.fieldType, allowsNull: Value(.null) != nil)
+            let shown = try Self.read(&reader, Value.fieldType)
             guard let read = Value(shown), rule.allows(shown) else {
                 let requirement =
                     Value.allowedValues.isEmpty
@@ -175,13 +177,10 @@ struct RequestFieldDecoder: FieldVisitor {
                 throw Problem.invalid(name, requirement)
             }
             value = read
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: request.http.body) }
     }
 
-    private static func read(
-        _ reader: inout JSONReader, _ shape: FieldType, allowsNull: Bool
-    ) throws -> APIValue {
-        if allowsNull, try reader.null() { return .null }
+    private static func read(_ reader: inout JSONReader, _ shape: FieldType) throws -> APIValue {
         switch shape {
         case .flag: return .flag(try reader.bool())
         case .number: return .number(try reader.int64())

@@ -110,7 +110,7 @@ extension Setting.Kind {
         var reader: JSONReader = try JSONReader(body)
         var members: [Member] = []
         try reader.beginObject()
-        while let name = try reader.nextName() { members.append((name, try reader.raw())) }
+        while let name = try reader.nextField() { members.append((name, try reader.raw())) }
         try reader.finish()
         return members
     }

@@ -11,9 +11,7 @@ extension ServiceInstance {
             throw Problem(
                 .contentTooLarge, "an instance may have at most \(Store.Limits.instanceBytes) bytes")
         }
-        let value: JSONValue
-        do { value = try JSONValue(parsing: bytes) } catch { throw Problem(reading: error) }
-        var body = try ObjectReader(value, at: "")
+        var body = try ObjectReader(JSONValue(body: bytes), at: "")
         try body.read("address", &address)
         try body.read("port", &port)
         try body.read("meta", &meta)
@@ -45,7 +43,7 @@ extension HealthCheck {
         let kinds: [(member: String, kind: CheckDefinition.Kind)] = [
             ("ttl_ms", .ttl), ("http", .http), ("tcp", .tcp), ("grpc", .grpc),
         ]
-        let chosen = kinds.filter { value[$0.member]?.isNull == false }
+        let chosen = kinds.filter { value[$0.member] != nil }
         guard chosen.count == 1 else {
             throw Problem.invalid(path, "must have exactly one of ttl_ms, http, tcp and grpc")
         }
@@ -81,7 +79,7 @@ extension HealthCheck {
     }
 }
 
-/// Reads the members of a nested JSON object, and rejects those that nothing has read. `null` means absent.
+/// Reads the members of a nested JSON object, and rejects those that nothing has read.
 private struct ObjectReader {
     private let members: [JSONValue.Member]
     private let prefix: String
@@ -89,7 +87,7 @@ private struct ObjectReader {
 
     init(_ value: JSONValue, at path: String) throws(Problem) {
         guard let all = value.members else { throw Problem.invalid(path, "must be an object") }
-        (members, prefix) = (all.filter { !$0.value.isNull }, path.isEmpty ? "" : path + ".")
+        (members, prefix) = (all, path.isEmpty ? "" : path + ".")
     }
 
     mutating func take(_ name: String) -> JSONValue? {

@@ -16,7 +16,7 @@ enum NewTasks {
         do {
             var reader = try JSONReader(json)
             try reader.beginObject()
-            while let name = try reader.nextName() {
+            while let name = try reader.nextField() {
                 if name == "tasks" {
                     list = try Self.list(&reader)
                 } else {
@@ -25,7 +25,7 @@ enum NewTasks {
                 }
             }
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: json) }
         guard let list else {
             self = .one(try single.finish())
             return
@@ -153,7 +153,7 @@ struct TaskReader {
 
     mutating func readObject(_ reader: inout JSONReader) throws {
         try reader.beginObject()
-        while let name = try reader.nextName() { try read(name, &reader) }
+        while let name = try reader.nextField() { try read(name, &reader) }
     }
 
     mutating func read(_ name: String, _ reader: inout JSONReader) throws {

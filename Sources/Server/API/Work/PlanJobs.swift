@@ -150,9 +150,9 @@ private struct JobReader {
         do {
             var reader = try JSONReader(json)
             try reader.beginObject()
-            while let name = try reader.nextName() { try reading.read(name, &reader) }
+            while let name = try reader.nextField() { try reading.read(name, &reader) }
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: json) }
         return try reading.job()
     }
 
@@ -245,7 +245,7 @@ private struct JobReader {
     private static func range(_ reader: inout JSONReader) throws -> NewJob.Parts {
         var (bounds, size): ([Int64], UInt64) = ([], 1)
         try reader.beginObject()
-        while let name = try reader.nextName() {
+        while let name = try reader.nextField() {
             switch name {
             case "range":
                 try reader.beginArray()

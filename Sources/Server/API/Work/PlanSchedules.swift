@@ -70,7 +70,7 @@ extension SchedulePlan {
         do {
             var reader = try JSONReader(json)
             try reader.beginObject()
-            while let name = try reader.nextName() {
+            while let name = try reader.nextField() {
                 switch name {
                 case "cron": text = try reader.string()
                 case "time_zone": zoneName = try reader.string()
@@ -85,7 +85,7 @@ extension SchedulePlan {
                 }
             }
             try reader.finish()
-        } catch { throw Problem(reading: error) }
+        } catch { throw Problem(reading: error, in: json) }
         guard let text else { throw Problem.invalid("cron", "is missing") }
         guard text.utf8.count <= Store.Limits.cronBytes else {
             throw Problem.invalid("cron", "must be at most \(Store.Limits.cronBytes) bytes")

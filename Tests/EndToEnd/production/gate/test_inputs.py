@@ -17,7 +17,11 @@ def test_parameters_in_a_body(cluster, prefix):
         with pytest.raises(StatusError, match="status 412"):
             admin.request("DELETE", key, {"if_rev": 999_999})
         assert admin.request("GET", f"{prefix}/kv", {"prefix": "body", "count": True}).json()["count"] == 1
-        assert "ignored" in admin.request("DELETE", key, {"comment": "done"}).headers["Parley-Warning"]
+        with pytest.raises(StatusError, match="status 400"):
+            admin.request("DELETE", key, {"comment": "done"})
+        with pytest.raises(StatusError, match=f"try POST {prefix}/locks/a/acquire"):
+            admin.request("POST", f"{prefix}/lock/a")
+        admin.delete(key)
 
 
 def test_login_is_for_the_user_in_its_body(cluster):
