@@ -87,7 +87,7 @@ import Testing
         for target in ["leave?worker=a&lease=\(old)", sync, sync + "&lease=\(old)"] {
             #expect(try post(target).code == "member_fenced")
         }
-        #expect(try post("leave?worker=a").json["parameter"]?.string == "lease")
+        #expect(immediate(.post, "/groups/g/leave?worker=a")?.json["parameter"]?.string == "lease")
         #expect(try post(sync + "&lease=\(new)").status == 200)
         #expect(try post("leave?worker=a&lease=\(new)").status == 200)
     }
