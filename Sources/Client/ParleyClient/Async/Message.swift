@@ -46,6 +46,9 @@ extension AsyncParley {
         } catch ClientError.refused(let problem) where problem.code == "queue_not_found" {
             // The first message creates the queue.
             return nil
+        } catch ClientError.refused(let problem) where problem.code == "grant_ended" {
+            // The response was lost, and its message is back in the queue.
+            return nil
         }
         guard response.status != 204, let item = try response.object().objects("items").first else {
             return nil

@@ -18,9 +18,11 @@ package final class LogSource<Log: StreamableLog>: StreamSource {
     private var isBehind: Bool = false
     package private(set) var refusal: Problem?
 
+    package typealias Start = (place: UInt64, isKnown: Bool)
+
     /// Resumes at `resumed`, or else starts after `start`.
     package init(
-        _ log: Log, _ query: Log.Query, after start: (place: UInt64, isKnown: Bool),
+        _ log: Log, _ query: Log.Query, after start: Start,
         from resumed: StreamPosition? = nil, _ format: WatchFormat, _ api: HTTPAPI
     ) {
         (self.log, self.query, self.format, self.api) = (log, query, format, api)

@@ -284,7 +284,8 @@ class AsyncClient:
         """Returns the next message, and hides it for `visibility`. Returns None if `wait` passes first."""
         path, query = f"/queues/{segment(queue)}/receive", {"visibility": duration(visibility)}
         for seconds in polls(wait):
-            fields = await self._find(Request("POST", path, query, wait=seconds), "queue_not_found")
+            request = Request("POST", path, query, wait=seconds)
+            fields = await self._find(request, "queue_not_found", "grant_ended")
             for item in fields.get("items", ()):
                 return Message._parse(queue, item)
         return None
@@ -469,11 +470,11 @@ class AsyncClient:
         """Returns the names of the namespaces."""
         return [fields["name"] async for fields in self._transport.pages("/ns", {})]
 
-    async def _find(self, request: Request, absent_code: str) -> JSONObject:
+    async def _find(self, request: Request, *absent_codes: str) -> JSONObject:
         try:
             return (await self._transport.send(request)).json
         except APIError as error:
-            if error.code != absent_code:
+            if error.code not in absent_codes:
                 raise
             return {}
 
