@@ -17,10 +17,15 @@ query_parameters() { # query_parameters METHOD PATH: the required ones
         | if has("$ref") then $all.components.parameters[."$ref" | split("/") | last] else . end
         | select(.in == "query" and .required).name' "$openapi"
 }
+unannounced() { # unannounced RELEASE COMMAND...: the differences that it prints, without the deliberate ones
+    local differences
+    differences=$("${@:2}") || return
+    awk 'FILENAME != "-" { known[$0]; next } NF && !($0 in known)' "$fixtures/$1/changed.txt" - <<<"$differences"
+}
 # A parameter may become required in the document if the release already rejected requests without it.
 check_api() { # check_api RELEASE
     local differences line method path parameter others
-    differences=$(python3 "$fixtures/openapi_diff.py" "$fixtures/$1/openapi.json.xz" "$openapi")
+    differences=$(unannounced "$1" python3 "$fixtures/openapi_diff.py" "$fixtures/$1/openapi.json.xz" "$openapi")
     no_output "$1: the API is still there" sed '/: [^ ]* is newly required$/d' <<<"$differences"
     differences=$(sed -n '/: [^ ]* is newly required$/p' <<<"$differences")
     [ -n "$differences" ] || return 0
@@ -78,6 +83,6 @@ for document in "$fixtures"/*/openapi.json.xz; do
     if [ -n "${BUILD_RELEASES:-}" ] || is_release_built "$release"; then install_release "$release" "$old"; fi
     check_api "$release"
     no_output "$release: its commands and options are still accepted" \
-        python3 "$fixtures/commands_diff.py" "$fixtures/$release/commands.json.xz" "$PARLEY_BIN"
+        unannounced "$release" python3 "$fixtures/commands_diff.py" "$fixtures/$release/commands.json.xz" "$PARLEY_BIN"
     check_upgrade "$release"
 done

@@ -13,7 +13,7 @@ from cluster import Client, Cluster, b64
 
 # Times and random IDs differ between any two runs.
 VARIABLE = re.compile(
-    r'(?i)("(?:\w+_ms|\w+_at|time|cluster_id|member_id|request_id)": ?|(?:date|request-id|-at): )(?:"[^"]*"|[^"\n}]+)'
+    r'(?i)("(?:\w+_ms|\w+_at|time|token|cluster_id|member_id|request_id)": ?|(?:date|request-id|-at): )(?:"[^"]*"|[^"\n}]+)'
 )
 ALL_KEYS = {"key": b64("k"), "range_end": b64("l")}
 PUT = {"put": {"key": "k/t", "value": "\x01"}}
