@@ -47,6 +47,7 @@ import Testing
         ("GET /watch/app/", "GET /watch?prefix=app/"),
         ("GET /watch/app/x", "GET /watch?key=app/x"),
         ("GET /watch?key=app/&prefix=true", "GET /watch?prefix=app/"),
+        ("POST /barriers/b/wait", "POST /barriers/b/arrive?member=MEMBER&wait=1m"),
         ("POST /lock/deploy?ttl=30", "POST /locks/deploy/acquire?ttl=30"),
         ("PUT /locks/deploy", "POST /locks/deploy/acquire"),
         ("DELETE /lock/deploy", "POST /locks/deploy/release?token=TOKEN"),

@@ -64,6 +64,18 @@ sleep 1
 check "and so is a heartbeat" json_holds '.valid_ms > 10000 and .valid_ms <= 19000' \
     <<<"$(post "$Q/tasks/$(jq -r .id <<<"$claim")/heartbeat?token=$(jq .token <<<"$claim")")"
 
+get -o /dev/null -X PUT "$P/workers/brief?ttl=10s"
+get -o /dev/null "$P/tasks" --json '{"kind":"registered"}'
+check "a claim is valid only as long as its worker's registration" json_holds '.valid_ms > 5000 and .valid_ms <= 10000' \
+    <<<"$(post "$Q/tasks/claim?worker=brief&kinds=registered")"
+
+get -o /dev/null -X PUT "$P/groups/busy?partitions=2&revocation=10s"
+lease=$(post "$P/groups/busy/join?worker=a&ttl=1m" | jq -r .lease)
+post "$P/groups/busy/join?worker=b" >/dev/null
+sleep 1
+check "and a membership only until it must give up a partition" json_holds '.valid_ms > 4000 and .valid_ms <= 9000' \
+    <<<"$(post "$P/groups/busy/join?worker=a&ttl=1m&lease=$lease")"
+
 token=$(post "$P/locks/paused/acquire?ttl=1m" | jq .token)
 post "$Q/locks/paused/acquire?ttl=2s&wait=1m" >"$WORK/paused" &
 waiter=$!

@@ -27,6 +27,8 @@ get -o /dev/null "$P/queues/q[1-120]" -d m >/dev/null
 many 120 "$P/kv/a" -X PUT -d v
 many 11 "$P/queues/q1" -d m
 same "locks, queues and a key's history are complete" "120 120 120" "$(count lock show) $(count queue show) $(count history a)"
+get -o /dev/null -X POST "$P/locks/shared/acquire?mode=read&ttl=1m&owner=r[1-120]" >/dev/null
+same "and so are a lock's readers" 120 "$(parley lock show shared | jq '.readers | length')"
 parley put b v >/dev/null
 check "a limit on keys is reported" warns list --limit 1
 check "unless it hides nothing" is_quiet list --limit 2

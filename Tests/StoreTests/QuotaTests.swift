@@ -66,7 +66,10 @@ import Testing
             }
         }
         exchangeUsage()
-        #expect(shards[0].apply(put("a", 299)).denial == .overQuotaShare(prefix: "a", maximum: 400))
+        // Only one of the two fits.
+        for index in shards.indices {
+            #expect(shards[index].apply(put("a", 299)).denial == .overQuotaShare(prefix: "a", maximum: 400))
+        }
         exchangeUsage()
         #expect(shards[0].apply(put("a", 299)).denial == nil)
         #expect(shards[1].apply(put("a", 100)).denial == .overQuota(prefix: "a", maximum: 400, used: 300))

@@ -47,7 +47,7 @@ import Testing
         #expect(early == nil && next != nil)
     }
 
-    @Test func `breaking a lock leaves the other locks of its lease`() throws {
+    @Test func `a broken lock stays closed while its holder renews a lease with other contents`() throws {
         var store = TimedStore()
         let other = LockID(.lock, "y")
         store.apply(.act(GrantLease(LeaseSettings(id: "s", timeToLive: 5_000))))
@@ -55,11 +55,12 @@ import Testing
         store.apply(.act(RevokeLock(lock)))
         store.advance(4_999)
         let renewals = grants.map { succeeds(RenewLock($0.lock, token: $0.token), in: &store) }
+        store.advance(4_999)
         let early = acquire(LockRequest(lock), in: &store)
+        #expect(store.keyspace.isHeld(other, token: grants[1].token))
         store.advance(1)
         let next = acquire(LockRequest(lock), in: &store)
         #expect(renewals == [false, true] && early == nil && next != nil)
-        #expect(store.keyspace.isHeld(other, token: grants[1].token))
     }
 
     @Test func `the permits of a deleted semaphore count against a new one`() {

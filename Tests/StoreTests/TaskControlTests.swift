@@ -30,6 +30,18 @@ import Testing
         return (count, next)
     }
 
+    @Test mutating func `a task that is cancelled and retried waits until its old claim has ended`() throws {
+        let id = store.add()
+        let claim = try #require(store.claim().first)
+        store.task(CancelTask(id))
+        store.advance(1_000)
+        store.task(RetryTask(id))
+        store.advance(claim.timeout - 1_001)
+        #expect(store.state(id) == .waiting)
+        store.advance(1)
+        #expect(store.state(id) == .ready)
+    }
+
     @Test mutating func `heartbeats do not extend a time limit, and each attempt gets all of it`() throws {
         let id = store.add { $0.timeLimit = 10_000 }
         for _ in 1...3 {

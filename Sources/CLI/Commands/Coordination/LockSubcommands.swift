@@ -321,8 +321,18 @@ struct ShowLocksSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
     @OptionGroup(title: "Connection") var connection: ClientOptions
     func run() throws {
         if let name {
-            return try sendAndPrint(
-                ParleyRequest("GET", ParleyRequest.path(Parent.kind.path, name)), connection)
+            // The most that a node lists, which covers every queue.
+            let maxListed: Int = 10_000
+            let path: String = ParleyRequest.path(Parent.kind.path, name)
+            var client: ClusterClient<CurlTransport> = try connection.client()
+            let response: ParleyResponse = try withClientErrors { () throws(ClientError) in
+                try client.sendChecked(ParleyRequest("GET", path, query: [("limit", "\(maxListed)")]))
+            }
+            printResponse(response.body)
+            if let count = (try? response.json())?.number("holder_count"), count > maxListed {
+                printWarning("only the first \(maxListed) of \(count) holders are listed")
+            }
+            return
         }
         try list(ParleyRequest("GET", Parent.kind.path), as: Parent.table, output, connection)
     }

@@ -88,7 +88,7 @@ package struct CheckScheduler {
             func end(after period: Instant.TimeAmount) -> Instant {
                 guard let known, let history else { return start + period }
                 // Clients get time to reach this leader, but a series of leaders must not add it up.
-                return max(known + period, min(now, known + period + history.maxGap) + Self.grace)
+                return max(known + period, min(now, known + period + history.maxGap)) + Self.grace
             }
             var entry = Entry(
                 instance: instance, check: check, due: previous?.due ?? start, start: known ?? now)

@@ -26,7 +26,7 @@ extension Keyspace {
         coordination.notifications.append(.changed(RowKey(.lease, id)))
     }
 
-    /// A lease with other contents must stay renewable, so the lock moves to a lease of its own.
+    /// A lease with other contents stays renewable. Its holder may not notice, so the lock stays closed.
     fileprivate mutating func revokeHold(_ row: RowKey) {
         guard var hold: LockHolderRow = coordination.value(row), let lease = lease(hold.lease) else { return }
         if hold.request != .none { coordination.untrackRequest(hold.request) }
@@ -36,14 +36,8 @@ extension Keyspace {
         let isShared: Bool =
             holds(ofLease: lease.id, limit: 2).count > 1 || hasSession(lease.id)
             || coordination.first(RowKey(.leasedKey, lease.id)) != nil
-        if isShared, !lease.isExpiring {
-            coordination.detachHold(row, of: lease.id)
-            hold.lease = grantLease(LeaseSettings(timeToLive: lease.settings.timeToLive), isPrivate: true).id
-            coordination.setOwner(coordination.owner(ofLease: lease.id), ofLease: hold.lease)
-            coordination.attachHold(row, under: hold.lease)
-        }
         coordination.set(row, hold)
-        letExpire(hold.lease)
+        if !isShared { letExpire(hold.lease) }
     }
 
     /// Removes a group member. Its partitions get no other owner until its lease ends.

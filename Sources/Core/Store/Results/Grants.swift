@@ -44,15 +44,28 @@ extension Keyspace {
         }
     }
 
-    /// Returns the timers that end an outcome's claims however often they are renewed.
-    package func limitTimers(ofGrant outcome: Outcome) -> [UInt64] {
-        let ids: [TaskID] =
-            switch outcome.original {
-            case .coordinated(.task(.claimed(let tasks))): tasks.filter { $0.timeLimit != nil }.map(\.id)
-            case .coordinated(.task(.extended(let id, _))): [id]
-            default: []
-            }
-        return ids.compactMap { coordination.task($0)?.limitTimer }.filter { $0 != 0 }
+    /// Returns the timers that can end an outcome's grants although these are renewed: a task's time limit,
+    /// its worker's registration, and a group's wait for an acknowledgement.
+    package func limitTimers(ofGrant outcome: Outcome, to action: any Action) -> [UInt64] {
+        var timers: [UInt64?] = []
+        switch outcome.original {
+        case .coordinated(.task(.claimed(let tasks))):
+            timers = tasks.filter { $0.timeLimit != nil }.map { coordination.task($0.id)?.limitTimer }
+            if let claim = action as? ClaimTasks { timers.append(timer(ofWorker: claim.worker)) }
+        case .coordinated(.task(.extended(let id, _))):
+            guard let task = coordination.task(id), case .claimed(let claim) = task.status else { break }
+            timers = [task.limitTimer, claim.isRegistered ? timer(ofWorker: claim.worker) : nil]
+        case .coordinated(.done(let result)) where type(of: result.value).code == GroupOutcome.code:
+            guard case .joined(let assignment, _, _)? = result.value as? GroupOutcome else { break }
+            timers = [groupMember(assignment.worker, of: assignment.group)?.timer]
+        default: break
+        }
+        return timers.compactMap { $0 == 0 ? nil : $0 }
+    }
+
+    private func timer(ofWorker name: String) -> UInt64? {
+        guard let worker = worker(name), !worker.isPassive else { return nil }
+        return lease(worker.lease)?.timer
     }
 
     /// Returns for each of an outcome's grants the action that renews it without shortening it. The action is

@@ -44,21 +44,22 @@ final class GrantVerifier: EnvironmentAccess {
         guard !mayHaveEnded, duration > 0, let request = inFlight[handle],
             age(of: request) <= max(duration / 2, Self.minDelay)
         else { return .unproven }
-        return .current(validity(of: outcome, for: request, duration: duration))
+        return .current(validity(of: outcome, to: action, for: request, duration: duration))
     }
 
     private func age(of request: InFlightRequest) -> Int64 {
         (now - (request.grantedAfter ?? request.startedAt)).milliseconds
     }
 
-    private func validity(of outcome: Outcome, for request: InFlightRequest, duration: Int64) -> GrantValidity
-    {
+    private func validity(
+        of outcome: Outcome, to action: any Action, for request: InFlightRequest, duration: Int64
+    ) -> GrantValidity {
         var validity: GrantValidity = GrantValidity(duration: duration)
         if let since = request.waitingSince, let granted = request.grantedAfter {
             validity = GrantValidity(
                 duration: duration, waited: max(0, (granted - since).milliseconds), age: age(of: request))
         }
-        for timer in core.keyspace.limitTimers(ofGrant: outcome) {
+        for timer in core.keyspace.limitTimers(ofGrant: outcome, to: action) {
             validity.limit = min(validity.limit, core.timeLeft()(timer) ?? 0)
         }
         return validity
@@ -114,7 +115,7 @@ final class GrantVerifier: EnvironmentAccess {
         guard age(of: request) < max(duration, Self.minDelay) else {
             return rejectUnconfirmed(plan, id, on: handle)
         }
-        send(kept, validity(of: kept, for: request, duration: duration))
+        send(kept, validity(of: kept, to: action, for: request, duration: duration))
     }
 
     private func rejectEnded(_ plan: WritePlan, _ id: RequestID, on handle: RequestHandle) {

@@ -10,7 +10,7 @@ package struct GrantValidity: Sendable, Equatable {
     /// The time from the request to the grant that the node can prove.
     private let waited: Int64
     private let duration: Int64
-    /// What is left of a task's time limit.
+    /// The time until something other than the grant's own timer ends it.
     package var limit: Int64 = .max
     /// For a request that has waited, the longest time that may have passed since the grant.
     let age: Int64

@@ -10,12 +10,17 @@ package struct QuotaUsage: FieldCodable, Equatable {
     package fileprivate(set) var bytes: Int = 0
     /// The usage by all shards; 0 in a shard's report.
     fileprivate var totalBytes: Int = 0
+    /// In a report, the further bytes that a refused write needs, and the quota into which they must fit.
+    fileprivate var claim: Int = 0
+    fileprivate var maxBytes: Int = 0
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
         try f.hidden(&bytes)
         try f.hidden(&totalBytes)
+        try f.hidden(&claim)
+        try f.hidden(&maxBytes)
     }
 }
 
@@ -35,10 +40,11 @@ package struct QuotaReport: FieldCodable, Equatable {
         usage = quotas.filter { $0.spansShards(of: shard.sharding) }.map { quota in
             var entry: QuotaUsage = QuotaUsage()
             entry.id = quota.id
-            entry.bytes = quota.claim(at: time)
-            guard let last = old?.usage.first(where: { $0.id == entry.id }), entry.bytes == quota.used else {
-                return entry
-            }
+            entry.bytes = quota.used
+            entry.claim = quota.claim(at: time) - quota.used
+            entry.maxBytes = entry.claim > 0 ? quota.maxBytes : 0
+            guard let last = old?.usage.first(where: { $0.id == entry.id }), entry.claim + last.claim == 0
+            else { return entry }
             let tolerance: Int = quota.maxBytes / shard.sharding.count / Self.steps
             return abs(entry.bytes - last.bytes) <= tolerance ? last : entry
         }
@@ -54,11 +60,17 @@ package struct QuotaReport: FieldCodable, Equatable {
 /// The usage of a namespace's quotas, added up over its shards.
 package struct QuotaTotals {
     fileprivate var bytes: [UInt64: Int] = [:]
+    /// By shard, the quotas in which its claim counts. If all claims did, they could lock each other out.
+    fileprivate var granted: [String: Set<UInt64>] = [:]
 
     package init(of name: String, in root: Keyspace) {
-        for shard in root.shards(of: name) {
-            for entry in root.quotaReport(of: shard)?.usage ?? [] {
-                bytes[entry.id, default: 0] += entry.bytes
+        let reports: [QuotaReport] = root.shards(of: name).compactMap { root.quotaReport(of: $0) }
+        for entry in reports.flatMap(\.usage) { bytes[entry.id, default: 0] += entry.bytes }
+        for report in reports {
+            for entry in report.usage
+            where entry.claim > 0 && bytes[entry.id, default: 0] + entry.claim <= entry.maxBytes {
+                bytes[entry.id, default: 0] += entry.claim
+                granted[report.name, default: []].insert(entry.id)
             }
         }
     }
@@ -77,8 +89,14 @@ package struct QuotaShares: FieldCodable, Equatable {
 
     package init(_ sharding: Sharding, report: QuotaReport, totals: QuotaTotals) {
         self.sharding = sharding
-        usage = report.usage
-        for index in usage.indices { usage[index].totalBytes = totals.bytes[usage[index].id] ?? 0 }
+        usage = report.usage.map { reported in
+            var entry: QuotaUsage = QuotaUsage()
+            let isGranted: Bool = totals.granted[report.name]?.contains(reported.id) == true
+            entry.id = reported.id
+            entry.bytes = reported.bytes + (isGranted ? reported.claim : 0)
+            entry.totalBytes = totals.bytes[reported.id] ?? 0
+            return entry
+        }
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {

@@ -213,13 +213,23 @@ extension Coordination {
     mutating func requeue(_ task: inout TaskRecord, after blockers: [TaskID], at time: WallTime) {
         removeFromFinishedIndex(&task)
         task.lane = enterLane(task.kind, task.labels)
-        (task.attempts, task.due, task.finishedAt) = (0, time, nil)
+        let delay: Int64 = timeToStop(of: task, at: time)
+        (task.attempts, task.finishedAt) = (0, nil)
+        task.due = WallTime(milliseconds: time.milliseconds + delay)
         task.lostProvisionalClaims = 0
         // A completed dependency may still be notifying its dependents, which must not unblock this task.
         for other in task.after { remove(.dependents(other).followed(by: task.id.number)) }
         for other in blockers { set(.dependents(other).followed(by: task.id.number)) }
-        let waiting = TaskRecord.Status.waiting(timer: 0, blockers: UInt32(blockers.count))
-        transition(&task, to: blockers.isEmpty ? .ready : waiting, .requeued)
+        let timer: UInt64 = delay > 0 ? arm(.task(.start(task.id.number)), milliseconds: delay) : 0
+        let waiting = TaskRecord.Status.waiting(timer: timer, blockers: UInt32(blockers.count))
+        transition(&task, to: blockers.isEmpty && timer == 0 ? .ready : waiting, .requeued)
+    }
+
+    /// Returns for how many milliseconds a worker may still be running a task that was cancelled.
+    private func timeToStop(of task: TaskRecord, at time: WallTime) -> Int64 {
+        guard rules.revokesGracefully, task.state == .cancelled, task.attempts > 0, let end = task.finishedAt
+        else { return 0 }
+        return min(max(end.milliseconds + task.timeout - time.milliseconds, 0), task.timeout)
     }
 
     /// Stores a new task in its initial status.

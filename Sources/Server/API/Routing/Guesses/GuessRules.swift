@@ -131,6 +131,8 @@ extension GuessRule {
         .init("* /locks/{name...}/renew|extend|refresh|keepalive", "POST /locks/{name}/renew?token={token}"),
         .init("POST /locks/{name}/acquire?session={lease}", "POST /locks/{name}/acquire?lease={lease}"),
         .init("POST /semaphores/{name}", "POST /semaphores/{name}/acquire"),
+        .init("PUT /semaphores/{name}?!permits", "PUT /semaphores/{name}?permits={permits}"),
+        .init("* /barriers/{name}/wait|await|enter", "POST /barriers/{name}/arrive?member={member}&wait=1m"),
         .init("POST|PUT /elections/{name}", "POST /elections/{name}/campaign?candidate={candidate}"),
         .init("* /elections/{name}/acquire|join", "POST /elections/{name}/campaign?candidate={candidate}"),
         .init("* /elections/{name}/release|leave", "POST /elections/{name}/resign?token={token}", tokenNote),
