@@ -119,7 +119,7 @@ package struct RenewLock: LockAction {
     package var permission: RequiredPermission { RequiredPermission(.acquire, lock) }
 
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> LockOutcome {
-        guard let hold = state.hold(lock, token),
+        guard state.isHeld(lock, token: token), let hold = state.hold(lock, token),
             (try? RenewLease(id: hold.lease, timeToLive: nil).apply(in: &state, for: request)) != nil
         else { throw .lock(.notHolder(lock, token: token)) }
         return .renewed(state.grant(lock, token, hold))
