@@ -111,10 +111,12 @@ public final class Parley {
             int node = current.get();
             var request = prepare(node, target).method(method, HttpRequest.BodyPublishers.ofByteArray(body));
             if (write) request.header("Idempotency-Key", key);
+            long waitMs = Math.min(attemptMs, deadline - sentAt);
+            request.timeout(Duration.ofMillis(waitMs));
             var attempt = http.sendAsync(request.build(), BodyHandlers.ofByteArray());
             try {
-                // HttpRequest's own timeout would not cover the body.
-                var reply = attempt.get(Math.min(attemptMs, deadline - sentAt), MILLISECONDS);
+                // The request's own timeout tells whether it had connected, but does not cover the body.
+                var reply = attempt.get(waitMs + 200, MILLISECONDS);
                 int status = reply.statusCode();
                 if (status < 300) return new Response(status, reply.headers(), reply.body(), sentAt);
                 var failure = failure(status, new String(reply.body(), UTF_8));
@@ -124,7 +126,8 @@ public final class Parley {
                 unknown |= !failure.notApplied;
             } catch (ExecutionException | TimeoutException e) {
                 problem = e instanceof ExecutionException ? e.getCause() : e;
-                unknown |= !(problem instanceof ConnectException || problem instanceof SSLHandshakeException);
+                unknown |= !(problem instanceof ConnectException || problem instanceof SSLHandshakeException
+                        || problem instanceof HttpConnectTimeoutException);
             } finally {
                 attempt.cancel(true);
             }
