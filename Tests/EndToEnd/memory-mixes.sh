@@ -15,8 +15,10 @@ measure() { python3 -B "$(dirname "$0")/overload/memory_mixes.py" "$@" >"$WORK/r
 mixes() { # mixes THREADS plain|tls [MIX...]
     check "the run with $1 threads, $2" measure "$@"
     while read -r result; do
-        # Version 1 of cgroups kills no process for its sockets, but version 2 does.
-        same "$result" true "$(jq '.killed == [] and (.peak_with_sockets_mib | max) <= 256 and .failure_afterwards == null and
+        # Version 1 of cgroups kills no process for its sockets, but version 2 does. The peak is checked only for clients that
+        # send little, because the kernel enlarges the receive buffers of large uploads before the node can reject them.
+        same "$result" true "$(jq '.killed == [] and (.median_with_sockets_mib | max) <= 256 and .failure_afterwards == null and
+            ((.peak_with_sockets_mib | max) <= 256 or (.mix | test("stalled|sessions") | not)) and
             (.small | length > 0 and all(keys[]; . == "200" or . == "201"))' <<<"$result")"
     done <"$WORK/results"
 }

@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import signal
+import statistics
 import sys
 import threading
 import time
@@ -218,6 +219,7 @@ def run(name: str, threads: int, has_tls: bool) -> dict[str, object]:
             "killed": [number for number, node in enumerate(cluster.nodes) if node.poll() is not None],
             "peak_mib": [max(process for process, _ in series) for series in samples],
             "peak_with_sockets_mib": [max(map(sum, series)) for series in samples],
+            "median_with_sockets_mib": [statistics.median_high(map(sum, series)) for series in samples],
             "small": small,
             "readers": readers,
             "failure_afterwards": failure,
