@@ -10,7 +10,8 @@ def test_other_writes_keep_a_lock(cluster):
     session = consul.put("/v1/session/create", None).json()["ID"]
     consul.put(f"/v1/kv/app/lock?acquire={session}&flags=7", b"")
     cluster.client().put("/kv/app/lock", {"by": "native"})
-    assert cluster.client(user=ADMIN).put("/kv/app/lock?ttl=1s", b"").json()["lease"] == session
+    with pytest.raises(StatusError, match=r"(?s)status 409.*lock_held"):
+        cluster.client(user=ADMIN).put("/kv/app/lock?ttl=1s", b"")
     cluster.etcdctl(cluster.voters[0], "put", "app/lock", "etcd")
     (key,) = consul.get("/v1/kv/app/lock").json()
     assert (key["Session"], key["Flags"]) == (session, 7)
