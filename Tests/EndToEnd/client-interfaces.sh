@@ -16,9 +16,10 @@ python_sources=openapi/clients/python/src
 python_changes() { venv/bin/python -B "$repository/Tests/Compatibility/python_diff.py" {old,new}/"$python_sources"; }
 python3 -m venv venv
 venv/bin/pip install --quiet --disable-pip-version-check httpx
-no_output "the Python interface of $PREVIOUS_RELEASE is kept" python_changes
+no_output "the Python interface of $PREVIOUS_RELEASE is kept" unannounced "$PREVIOUS_RELEASE" python_changes
 echo 'def planted(): ...' >>"old/$python_sources/parley/txn.py"
-same "a removed Python name is found" "parley.txn.planted has been removed" "$(python_changes)"
+same "a removed Python name is found" "parley.txn.planted has been removed" \
+    "$(unannounced "$PREVIOUS_RELEASE" python_changes)"
 
 dump_swift() { # dump_swift old|new
     local build=$1/.build/debug c_modules
@@ -39,7 +40,7 @@ swift_changes() {
 }
 dump_swift old
 dump_swift new
-no_output "the Swift interface of $PREVIOUS_RELEASE is kept" swift_changes
+no_output "the Swift interface of $PREVIOUS_RELEASE is kept" unannounced "$PREVIOUS_RELEASE" swift_changes
 echo 'extension ClusterClient { public func planted() {} }' >old/Sources/Client/ParleyClient/Planted.swift
 dump_swift old
 check "a removed Swift name is found" grep -F "ClusterClient.planted() has been removed" <(swift_changes)

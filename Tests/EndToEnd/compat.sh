@@ -17,11 +17,6 @@ query_parameters() { # query_parameters METHOD PATH: the required ones
         | if has("$ref") then $all.components.parameters[."$ref" | split("/") | last] else . end
         | select(.in == "query" and .required).name' "$openapi"
 }
-unannounced() { # unannounced RELEASE COMMAND...: the differences that it prints, without the deliberate ones
-    local differences
-    differences=$("${@:2}") || return
-    awk 'FILENAME != "-" { known[$0]; next } NF && !($0 in known)' "$fixtures/$1/changed.txt" - <<<"$differences"
-}
 # A parameter may become required in the document if the release already rejected requests without it.
 check_api() { # check_api RELEASE
     local differences line method path parameter others

@@ -82,6 +82,8 @@ class Handler(BaseHTTPRequestHandler):
             if fault == "freeze":
                 time.sleep(600)
             if fault == "cut":
+                # A response that ends together with its head is repeated at another replica instead.
+                time.sleep(2)
                 self.close_connection = True
                 break
         self.wfile.write(b"0\r\n\r\n")

@@ -36,3 +36,9 @@ install_release() { # install_release RELEASE FILE: copies its program there, af
         xz -dc "$RELEASE_ARCHIVES/$1/parley.xz" >"$2" && chmod +x "$2"
     fi
 }
+
+unannounced() { # unannounced RELEASE COMMAND...: the differences that it prints, without the deliberate ones
+    local differences
+    differences=$("${@:2}") || return
+    awk 'FILENAME != "-" { known[$0]; next } NF && !($0 in known)' "$repository/Tests/Compatibility/$1/changed.txt" - <<<"$differences"
+}
