@@ -30,7 +30,7 @@ NEUTRAL_PARAMETERS = [
     "abstraction", "ack", "action", "all", "at", "bookmarks", "by", "candidate", "capacity", "channel",
     "consistency", "consumer", "count", "delay", "delimiter", "delivery", "dry_run", "enabled", "end", "exclude",
     "explain", "final", "for", "forward", "from", "full", "generation", "generations", "here", "history", "hold",
-    "health", "passive",
+    "force", "health", "passive",
     "if_absent", "if_rev", "keep", "keep_lease", "keys", "labels", "limit", "lock_delay", "max", "max_age",
     "max_bytes", "max_lag", "max_revisions", "member", "meta", "min_revision", "min_revisions", "mode", "move",
     "must_exist", "name", "node", "on_disconnect", "on_expire", "only", "op", "or", "order", "ordering", "owner",
