@@ -41,11 +41,12 @@ extension EasyHandle {
     /// caller must keep alive as long as the handle.
     func use(_ files: ClientFiles) -> TLSHookState? {
         let state = files.hooks.map { TLSHookState($0, for: self) }
-        if let authorities = files.authorities {
-            if files.hooks?.hasAuthorities == true {
-                set(CURLOPT_CAINFO, UnsafeRawPointer?.none)
-            } else {
+        let hasHookAuthorities: Bool = files.hooks?.hasAuthorities == true
+        if files.authorities != nil || hasHookAuthorities {
+            if let authorities = files.authorities, !hasHookAuthorities {
                 set(CURLOPT_CAINFO, authorities)
+            } else {
+                set(CURLOPT_CAINFO, UnsafeRawPointer?.none)
             }
             // Clear the CA path, or libcurl would also trust the system's CA directory.
             set(CURLOPT_CAPATH, UnsafeRawPointer?.none)

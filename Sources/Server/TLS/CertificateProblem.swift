@@ -21,10 +21,11 @@ public struct CertificateProblem: Sendable, Equatable {
     static func all(of identity: Identity, _ policy: TrustPolicy, _ files: TLSFiles) -> [CertificateProblem] {
         var problems: [CertificateProblem] = []
         func add(_ kind: Kind, _ text: String) {
-            problems.append(.init(kind: kind, description: "the certificate \(files.certificate) \(text)"))
+            problems.append(
+                .init(kind: kind, description: "the certificate \(files.certificateName) \(text)"))
         }
         do throws(VerificationError) {
-            _ = try policy.nodes?.verify(identity.chain, for: .any)
+            if files.hasOwnCertificate { _ = try policy.nodes?.verify(identity.chain, for: .any) }
         } catch {
             let authorities = files.authorities ?? files.clientAuthorities ?? ""
             let kind: Kind =
@@ -41,6 +42,8 @@ public struct CertificateProblem: Sendable, Equatable {
         if X509_check_purpose(identity.leaf.pointer, X509_PURPOSE_SSL_SERVER, 0) != 1 {
             add(.notForServers, "is not valid for server authentication: it needs the key usage serverAuth")
         }
+        // Peers that have the secret's authority see the secret's certificate.
+        guard policy.cluster == nil else { return problems.filter(\.affectsClients) }
         guard policy.identifiesClients else { return problems }
         if X509_check_purpose(identity.leaf.pointer, X509_PURPOSE_SSL_CLIENT, 0) != 1 {
             add(
@@ -69,7 +72,7 @@ public struct Expiry: Sendable, Equatable {
 
     /// The command-line option that names the file, without the leading dashes.
     public let option: String
-    /// The file's path.
+    /// The file's path; empty for the certificate from the cluster's secret.
     public let path: String
     /// The kind of object that expires.
     public let kind: Kind
@@ -97,8 +100,15 @@ public struct Expiry: Sendable, Equatable {
                     option: option, path: path, kind: kind, subject: subject, time: time,
                     warningTime: WallTime(milliseconds: time.milliseconds - 14 * day)))
         }
-        add("tls-cert", files.certificate, .certificate, [identity.leaf])
-        add("tls-cert", files.certificate, .intermediate, identity.chain.dropFirst())
+        if files.hasOwnCertificate {
+            add("tls-cert", files.certificate, .certificate, [identity.leaf])
+            add("tls-cert", files.certificate, .intermediate, identity.chain.dropFirst())
+        }
+        // It is renewed with 20 days left, so a warning means that renewals have failed for six days.
+        if let leaf = policy.cluster?.identity.leaf {
+            let option: String = files.hasOwnCertificate ? "secret-file" : "tls-cert"
+            add(option, "", .certificate, [leaf])
+        }
         for (option, path, bundle) in policy.bundles(in: files) {
             add(option, path, .authority, bundle.certificates)
             let lists = bundle.revocationLists.compactMap { list -> Expiry? in

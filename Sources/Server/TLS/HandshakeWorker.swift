@@ -259,7 +259,9 @@ private struct HandshakeLoop: ~Copyable {
 
     private mutating func identify(_ session: borrowing TLSSession, from host: String) -> ClientCertificate? {
         guard let (leaf, identity) = session.register(in: &open) else { return nil }
-        if identity == nil, secrets.files.identifiesPeers, !secrets.files.hasClusterKey {
+        if identity == nil, secrets.files.identifiesPeers, !secrets.files.hasClusterKey,
+            !leaf.namesClusterAuthority
+        {
             failures.log(
                 "the TLS certificate from \(host) (\(leaf.displayName)) identifies neither a node nor a "
                     + "user: see --tls-peer-name, --tls-ca and --tls-client-ca", at: Clock.now())

@@ -16,6 +16,7 @@ public final class OutboundTLS: Sendable {
     /// stays in use.
     private struct Files {
         var certificate, key, authorities, otherLists: PEMFile?
+        var cluster: ClusterCertificate?
         var identity: Identity?
         var policy: TrustPolicy?
         var failure: String?
@@ -30,11 +31,14 @@ public final class OutboundTLS: Sendable {
         mutating func refresh() {
             nextRefresh = Clock.now() + .seconds(1)
             if identity != nil { refreshIdentity() }
-            guard let file = authorities, file.hasChanged || otherLists?.hasChanged == true else { return }
+            let issued: ClusterCertificate.Current? = cluster?.current
+            let hasChanged: Bool = authorities.map { $0.hasChanged || otherLists?.hasChanged == true } == true
+            guard hasChanged || issued !== policy?.cluster else { return }
             do throws(TLSError) {
                 policy = try TrustPolicy(
                     nodes: try AuthorityBundle(ifAny: &authorities),
-                    clients: try AuthorityBundle(ifAny: &otherLists))
+                    clients: try AuthorityBundle(ifAny: &otherLists), cluster: issued,
+                    hasOwnCertificate: cluster == nil || certificate != nil)
                 failure = nil
             } catch {
                 failure = error.description
@@ -64,20 +68,34 @@ public final class OutboundTLS: Sendable {
 
     /// Uses a node's validated certificate and authorities.
     public init(_ secrets: TLSCredentials) {
-        (hasAuthorities, hasIdentity) = (secrets.context.policy.nodes != nil, true)
+        (hasAuthorities, hasIdentity) = (secrets.context.policy.servers != nil, true)
         source = Mutex(.node(secrets))
+    }
+
+    /// Trusts these authorities in PEM, and presents no certificate.
+    public init(trusting pem: [UInt8]) throws(TLSError) {
+        var files: Files = Files()
+        files.policy = try TrustPolicy(
+            nodes: try AuthorityBundle(try PEM(pem, source: "the CAs")), clients: nil)
+        (hasAuthorities, hasIdentity) = (true, false)
+        source = Mutex(.files(files))
     }
 
     /// Uses the PEM files at the given paths. From the `revocations` file, only the CRLs are used, and any
     /// certificates are ignored.
-    public init(authorities: String?, revocations: String? = nil, certificate: String?, key: String?) {
+    public init(
+        authorities: String?, revocations: String? = nil, certificate: String?, key: String?,
+        cluster: ClusterCertificate? = nil
+    ) {
         var files = Files(
             certificate: certificate.map { PEMFile("certificate", $0) },
             key: (key ?? certificate).map { PEMFile("key", $0) },
             authorities: authorities.map { PEMFile("list of authorities", $0) },
-            otherLists: revocations.map { PEMFile("list of authorities", $0) })
+            otherLists: revocations.map { PEMFile("list of authorities", $0) }, cluster: cluster)
         if files.certificate?.isRegular == true, files.key?.isRegular == true { files.refreshIdentity() }
-        (hasAuthorities, hasIdentity) = (authorities != nil, files.identity != nil)
+        (hasAuthorities, hasIdentity) = (
+            authorities != nil || cluster != nil, files.identity != nil || cluster != nil
+        )
         source = Mutex(.files(files))
     }
 
@@ -85,7 +103,7 @@ public final class OutboundTLS: Sendable {
     /// not resume a TLS session, and this object must stay alive until the handshake ends.
     public func configure(_ context: UnsafeMutableRawPointer) -> String? {
         let (context, current) = (OpaquePointer(context), current(isConnecting: true))
-        if let identity = current.identity, !identity.install(in: context) {
+        if let identity = current.identity ?? current.issued, !identity.install(in: context) {
             return TLSError("cannot use the client certificate").description
         }
         guard hasAuthorities else { return nil }
@@ -93,6 +111,18 @@ public final class OutboundTLS: Sendable {
             return current.failure ?? "no trusted certificate authorities are loaded"
         }
         store.completeChains(in: context)
+        // A node that also has the operator's certificate then presents the secret's.
+        for authority in store.clusterAuthorities { SSL_CTX_add1_to_CA_list(context, authority.pointer) }
+        if current.identity != nil, current.issued != nil {
+            SSL_CTX_set_cert_cb(
+                context,
+                { connection, owner in
+                    guard let owner else { return 0 }
+                    let outbound = Unmanaged<OutboundTLS>.fromOpaque(owner).takeUnretainedValue()
+                    return outbound.current(isConnecting: false).issued?.presentIfRequested(on: connection)
+                        ?? 1
+                }, Unmanaged.passUnretained(self).toOpaque())
+        }
         SSL_CTX_set_cert_verify_callback(
             context,
             { context, owner in
@@ -144,23 +174,30 @@ public final class OutboundTLS: Sendable {
             (verified.store, verified.expiry) = (store, expiry)
             return 1
         } catch {
-            X509_STORE_CTX_set_error(context, error.code)
+            // libcurl reports only this code, whose text the Curl module replaces.
+            let hasOtherSecret: Bool =
+                error.isUnknownIssuer && !store.clusterAuthorities.isEmpty
+                && Certificate.presented(in: context).first?.namesClusterAuthority == true
+            X509_STORE_CTX_set_error(
+                context, hasOtherSecret ? X509_V_ERR_APPLICATION_VERIFICATION : error.code)
             return 0
         }
     }
 
-    private func current(isConnecting: Bool) -> (identity: Identity?, store: TrustStore?, failure: String?) {
+    private func current(isConnecting: Bool)
+        -> (identity: Identity?, issued: Identity?, store: TrustStore?, failure: String?)
+    {
         source.withLock { source in
             switch source {
             case .node(let secrets):
                 let context = secrets.context
-                return (context.identity, context.policy.nodes, nil)
+                return (context.identity, context.policy.cluster?.identity, context.policy.servers, nil)
             case .files(var files):
                 if isConnecting || files.nextRefresh <= Clock.now() {
                     files.refresh()
                     source = .files(files)
                 }
-                return (files.identity, files.policy?.nodes, files.failure)
+                return (files.identity, files.policy?.cluster?.identity, files.policy?.servers, files.failure)
             }
         }
     }

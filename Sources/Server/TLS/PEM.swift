@@ -6,7 +6,7 @@ import Primitives
 struct PEM {
     private var blocks: [(label: String, der: [UInt8])] = []
     /// Names the file in errors, as in "the key n1.key".
-    private let source: String
+    let source: String
 
     init(_ bytes: [UInt8], source: String) throws(TLSError) {
         self.source = source
@@ -60,6 +60,17 @@ struct PEM {
         let keys = try decode(
             { $0.hasSuffix("PRIVATE KEY") }, { d2i_AutoPrivateKey(nil, $0, $1) }, PrivateKey.init(owning:))
         guard let key = keys.first else { throw error("it contains no private key") }
+        return key
+    }
+
+    /// Returns the first public key, which must be on the curve P-256.
+    func publicKey() throws(TLSError) -> PrivateKey {
+        let keys: [PrivateKey] = try decode(
+            { $0 == "PUBLIC KEY" }, { d2i_PUBKEY(nil, $0, $1) }, PrivateKey.init(owning:))
+        guard let key = keys.first, EVP_PKEY_parameters_eq(key.pointer, try PrivateKey().pointer) == 1 else {
+            ERR_clear_error()
+            throw error("it contains no public key on the curve P-256")
+        }
         return key
     }
 

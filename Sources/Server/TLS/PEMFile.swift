@@ -32,7 +32,7 @@ struct PEMFile {
 
     var isRegular: Bool { Version(path).map { $0 != .stream } ?? false }
 
-    private func bytes() throws(TLSError) -> [UInt8] {
+    func bytes() throws(TLSError) -> [UInt8] {
         func failure() -> TLSError {
             TLSError(line: "cannot read \(description): \(String(cString: strerror(errno)))")
         }

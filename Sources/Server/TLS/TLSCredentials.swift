@@ -21,12 +21,26 @@ public struct TLSFiles: Sendable, Equatable {
     public var peerNames: [String] = []
     /// Whether nodes can identify themselves by a cluster key instead of a certificate.
     public var hasClusterKey = false
+    /// The certificate from the cluster's secret, if the node has one.
+    public var cluster: ClusterCertificate?
 
     /// Creates settings from the paths of a certificate and its key.
     public init(certificate: String, key: String) { (self.certificate, self.key) = (certificate, key) }
 
-    /// Whether nodes are recognised by their certificates.
+    /// Creates the settings of a node that has only a certificate from the cluster's secret.
+    public init(cluster: ClusterCertificate) {
+        self.init(certificate: "", key: "")
+        self.cluster = cluster
+    }
+
+    /// Whether the operator has provided a certificate.
+    public var hasOwnCertificate: Bool { cluster == nil || !certificate.isEmpty }
+
+    /// Whether nodes are recognised by the operator's certificates.
     public var identifiesPeers: Bool { clientAuthorities != nil || !peerNames.isEmpty }
+
+    /// Names the certificate that clients see, in messages.
+    var certificateName: String { hasOwnCertificate ? certificate : "from the cluster's secret" }
 }
 
 /// A node's certificate and authorities, for inbound and outbound connections. Changed files are validated
@@ -41,19 +55,27 @@ public final class TLSCredentials: Sendable {
     }
 
     private struct Sources {
-        var certificate, key: PEMFile
+        var own: (certificate: PEMFile, key: PEMFile)?
         var nodes, clients: PEMFile?
 
-        var hasChanged: Bool { [certificate, key, nodes, clients].contains { $0?.hasChanged == true } }
-
-        mutating func identity(force: Bool) throws(TLSError) -> Identity {
-            try Identity(certificate: &certificate, key: &key, force: force)
+        var hasChanged: Bool {
+            [own?.certificate, own?.key, nodes, clients].contains { $0?.hasChanged == true }
         }
 
-        mutating func policy(_ peerNames: [String], force: Bool) throws(TLSError) -> TrustPolicy {
+        /// Returns the operator's certificate, if there is one.
+        mutating func identity(force: Bool) throws(TLSError) -> Identity? {
+            guard var certificate = own?.certificate, var key = own?.key else { return nil }
+            defer { own = (certificate, key) }
+            return try Identity(certificate: &certificate, key: &key, force: force)
+        }
+
+        mutating func policy(_ peerNames: [String], _ cluster: ClusterCertificate.Current?, force: Bool)
+            throws(TLSError) -> TrustPolicy
+        {
             try TrustPolicy(
                 nodes: try AuthorityBundle(ifAny: &nodes, force: force),
-                clients: try AuthorityBundle(ifAny: &clients, force: force), peerNames: peerNames)
+                clients: try AuthorityBundle(ifAny: &clients, force: force), peerNames: peerNames,
+                cluster: cluster, hasOwnCertificate: own != nil)
         }
     }
 
@@ -70,11 +92,16 @@ public final class TLSCredentials: Sendable {
             throw TLSError(line: "--tls-peer-name needs --tls-ca or --tls-client-ca")
         }
         var sources = Sources(
-            certificate: PEMFile("certificate", files.certificate), key: PEMFile("key", files.key),
+            own: files.hasOwnCertificate
+                ? (PEMFile("certificate", files.certificate), PEMFile("key", files.key)) : nil,
             nodes: files.authorities.map { PEMFile("list of authorities", $0) },
             clients: files.clientAuthorities.map { PEMFile("list of authorities", $0) })
+        let issued: ClusterCertificate.Current? = files.cluster?.current
+        guard let identity = try sources.identity(force: false) ?? issued?.identity else {
+            throw TLSError(line: "TLS needs a certificate")
+        }
         let context = try TLSContext(
-            try sources.identity(force: false), try sources.policy(files.peerNames, force: false), files)
+            identity, try sources.policy(files.peerNames, issued, force: false), files)
         self.files = files
         self.sources = Mutex(sources)
         state = Mutex((context, nil))
@@ -87,6 +114,7 @@ public final class TLSCredentials: Sendable {
     public func setMembership(url: String, hasPeers: Bool) {
         let host: String? = URLParts(url).flatMap { $0.isEncrypted ? $0.host : nil }
         membership.withLock { $0 = (host, hasPeers) }
+        files.cluster?.setMemberHost(URLParts(url)?.host)
     }
 
     /// Creates the session for a new connection on a non-blocking socket.
@@ -96,7 +124,29 @@ public final class TLSCredentials: Sendable {
     public var expiries: [Expiry] { context.expiries }
 
     /// A value that changes when the node's own certificate is replaced.
-    public var identityHash: Int { context.identity.chain.hashValue }
+    public var identityHash: Int {
+        let context: TLSContext = context
+        return (context.identity.chain + (context.policy.cluster?.identity.chain ?? [])).hashValue
+    }
+
+    /// The certificate from the cluster's secret, if the node has one.
+    public var cluster: ClusterCertificate? { files.cluster }
+
+    /// The log line for a change of the certificates.
+    public var summary: String {
+        guard let cluster = files.cluster else {
+            return "the TLS files have changed: new connections use them"
+        }
+        let authorities: String = cluster.fingerprints.joined(separator: ", and also trusts ")
+        return "the TLS certificates were renewed or changed: this node uses the CA \(authorities)"
+    }
+
+    /// The authorities of the nodes' certificates in PEM: the secret's, and then those of `--tls-ca`.
+    public var authorities: [UInt8] {
+        let policy: TrustPolicy = context.policy
+        let own: [Certificate] = policy.nodeBundle?.certificates ?? []
+        return (policy.cluster?.pem ?? []) + own.flatMap { (try? $0.pem()) ?? [] }
+    }
 
     /// Returns the reasons why peers or clients would currently reject the certificate in use.
     public func problems(hasPeers: Bool) -> [CertificateProblem] {
@@ -113,25 +163,34 @@ public final class TLSCredentials: Sendable {
         problems(hasPeers: hasPeers).map(\.description) + ignoredRevocationLists
     }
 
-    /// The reason why the files on disk were rejected, or nil if they are in use.
-    public var reloadFailure: String? { state.withLock { $0.failure } }
+    /// The reason why the operator's files on disk were rejected, or nil if they are in use.
+    public var fileFailure: String? { state.withLock { $0.failure } }
+
+    /// The reason why any files were rejected or a renewal has failed, or nil if neither happened.
+    public var reloadFailure: String? {
+        let failures: [String] = [fileFailure, files.cluster?.failure].compactMap(\.self)
+        return failures.isEmpty ? nil : failures.joined(separator: "; ")
+    }
 
     /// Reloads the changed files that are valid. The certificate and the authorities are reloaded
     /// independently, so that a bad certificate does not delay a revocation.
     public func refresh(force: Bool = false) -> Reload {
         sources.withLock { sources in
+            let isRenewed: Bool = renew()
             // After a failed reload, retry even if the files are unchanged, because the rejected certificate
             // may have become valid meanwhile.
-            guard force || reloadFailure != nil || sources.hasChanged else { return Reload() }
+            guard force || fileFailure != nil || sources.hasChanged else {
+                return Reload(hasChanged: isRenewed, failure: reloadFailure)
+            }
             let old = context
             var (identity, policy, failures) = (old.identity, old.policy, [String]())
             do throws(TLSError) {
-                identity = try sources.identity(force: force)
+                identity = try sources.identity(force: force) ?? identity
             } catch {
                 failures.append(error.description)
             }
             do throws(TLSError) {
-                let new = try sources.policy(files.peerNames, force: force)
+                let new = try sources.policy(files.peerNames, policy.cluster, force: force)
                 if new.nodeBundle != policy.nodeBundle || new.clientBundle != policy.clientBundle {
                     policy = new
                 }
@@ -151,7 +210,28 @@ public final class TLSCredentials: Sendable {
             }
             let failure = failures.isEmpty ? nil : failures.joined(separator: "; ")
             state.withLock { $0 = (new, failure) }
-            return Reload(hasChanged: new !== old, failure: failure)
+            return Reload(hasChanged: isRenewed || new !== old, failure: reloadFailure)
+        }
+    }
+
+    /// Puts the latest certificate and authorities from the cluster's secret in use, whatever the state of
+    /// the operator's files. Returns whether they have changed.
+    private func renew() -> Bool {
+        guard let cluster = files.cluster else { return false }
+        cluster.refresh(at: Clock.wallTime())
+        let (old, issued): (TLSContext, ClusterCertificate.Current) = (context, cluster.current)
+        guard issued !== old.policy.cluster else { return false }
+        do throws(TLSError) {
+            let policy: TrustPolicy = try TrustPolicy(
+                nodes: old.policy.nodeBundle, clients: old.policy.clientBundle, peerNames: files.peerNames,
+                cluster: issued, hasOwnCertificate: files.hasOwnCertificate)
+            let new: TLSContext = try TLSContext(
+                files.hasOwnCertificate ? old.identity : issued.identity, policy, files)
+            state.withLock { $0.context = new }
+            return true
+        } catch {
+            cluster.failure = error.description
+            return false
         }
     }
 
@@ -232,14 +312,19 @@ final class TLSContext: @unchecked Sendable {
                 TLSSession.selectProtocol(session, selected, length, offered, count)
             }, nil)
         guard identity.install(in: pointer) else {
-            throw TLSError("cannot use the certificate \(files.certificate)")
+            throw TLSError("cannot use the certificate \(files.certificateName)")
+        }
+        if policy.cluster != nil, files.hasOwnCertificate {
+            SSL_CTX_set_cert_cb(pointer, { session, _ in TLSSession.selectCertificate(session) }, nil)
         }
         guard policy.requestsCertificates else { return }
         // Disable TLS session resumption. A resumed session skips certificate verification, and its ticket
         // lacks the intermediate certificates needed to verify the client later.
         parley_tls_disable_resumption(pointer)
         let authorities = [policy.clientBundle, policy.nodeBundle].flatMap { $0?.certificates ?? [] }
-        for authority in Set(authorities) { SSL_CTX_add_client_CA(pointer, authority.pointer) }
+        for authority in Set(authorities + (policy.cluster?.authorities ?? [])) {
+            SSL_CTX_add_client_CA(pointer, authority.pointer)
+        }
         // Request a client certificate, but don't require one. A client that sends none is accepted without
         // an identity.
         SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, nil)

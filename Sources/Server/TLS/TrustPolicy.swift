@@ -15,13 +15,20 @@ final class TrustPolicy: Sendable {
 
     /// The content of `--tls-ca` and of `--tls-client-ca`.
     let nodeBundle, clientBundle: AuthorityBundle?
-    /// The trust store for node certificates. If nil, server certificates are verified against the system's
-    /// authorities, and no client certificate is accepted as a node's.
+    /// The trust store for the operator's node certificates. If nil, none is accepted as a node's.
     let nodes: TrustStore?
+    /// The trust store for outbound connections. If nil, the system's authorities are used.
+    let servers: TrustStore?
+    /// The certificate and the authorities from the cluster's secret.
+    let cluster: ClusterCertificate.Current?
+    private let issued: TrustStore?
     private let clients: TrustStore?
     private let peerNames: [String]
 
-    init(nodes: AuthorityBundle?, clients: AuthorityBundle?, peerNames: [String] = []) throws(TLSError) {
+    init(
+        nodes: AuthorityBundle?, clients: AuthorityBundle?, peerNames: [String] = [],
+        cluster: ClusterCertificate.Current? = nil, hasOwnCertificate: Bool = true
+    ) throws(TLSError) {
         (nodeBundle, clientBundle, self.peerNames) = (nodes, clients, peerNames)
         // A CRL in either the `--tls-ca` or the `--tls-client-ca` file applies to both node and client
         // certificates.
@@ -31,7 +38,17 @@ final class TrustPolicy: Sendable {
             return try TrustStore(bundle.certificates, revocationLists: lists)
         }
         let clientStore = try store(clients)
-        (self.clients, self.nodes) = (clientStore, try store(nodes) ?? clientStore)
+        // The users' authority also vouches for nodes only where nodes have certificates of the operator.
+        let nodeStore: TrustStore? = try store(nodes) ?? (hasOwnCertificate ? clientStore : nil)
+        (self.clients, self.nodes, self.cluster) = (clientStore, nodeStore, cluster)
+        guard let authorities = cluster?.authorities else {
+            (servers, issued) = (nodeStore, nil)
+            return
+        }
+        let own: [Certificate] = nodeStore == nil ? [] : (nodes ?? clients)?.certificates ?? []
+        issued = try TrustStore(authorities, revocationLists: lists)
+        servers = try TrustStore(
+            authorities + own, revocationLists: lists, trustsSystem: hasOwnCertificate && own.isEmpty)
     }
 
     /// Whether certificates identify nodes or users.
@@ -39,7 +56,9 @@ final class TrustPolicy: Sendable {
 
     /// Whether the TLS handshake asks clients for a certificate. It does if certificates identify clients, or
     /// if a CRL is loaded so that revoked nodes can be rejected.
-    var requestsCertificates: Bool { identifiesClients || nodeBundle?.revocationLists.isEmpty == false }
+    var requestsCertificates: Bool {
+        identifiesClients || cluster != nil || nodeBundle?.revocationLists.isEmpty == false
+    }
 
     /// Whether a later CRL of the same authority, in the `--tls-ca` or `--tls-client-ca` file, replaces this
     /// one.
@@ -75,7 +94,10 @@ final class TrustPolicy: Sendable {
     /// Verifies a client's chain, leaf first.
     func verifyClient(_ chain: [Certificate]) throws(VerificationError) -> Verdict {
         guard let leaf = chain.first else { return Verdict() }
+        if cluster != nil, leaf.namesClusterAuthority { return verifyIssued(chain) }
         guard identifiesClients else { return try rejectIfWithdrawn(chain) }
+        guard !(leaf.subject(NID_commonName) + leaf.alternativeNames).contains(ClientCertificate.secretHolder)
+        else { return Verdict() }
         let name = leaf.subject(NID_commonName).last
         let asNode = verify(chain, by: nodes)
         if hasNodeName(leaf), case .success(let expiry) = asNode {
@@ -84,12 +106,32 @@ final class TrustPolicy: Sendable {
         }
         switch (clients === nodes ? asNode : verify(chain, by: clients), asNode) {
         case (.success(let expiry), _):
-            let user = ClientCertificate(name: name ?? "", isNode: false)
+            let user = ClientCertificate(name: name ?? "", isNode: false, issuedAt: leaf.issuedAt)
             return Verdict(identity: Self.hasNodeUnit(leaf) ? nil : user, expiry: expiry)
         case (_, .success(let expiry)): return Verdict(expiry: expiry)
         case (.failure(let asClient), .failure(let asNode)):
             throw asClient.isUnknownIssuer ? asNode : asClient
         }
+    }
+
+    /// Verifies a certificate that claims to be from the cluster's secret. An invalid one counts as none, so
+    /// that its owner can read an error, or ask for a new one.
+    private func verifyIssued(_ chain: [Certificate]) -> Verdict {
+        let leaf: Certificate = chain[0]
+        let isNode: Bool = Self.hasNodeUnit(leaf)
+        // A holder must have one of this node's secrets, and not only one that they have certified.
+        if leaf.subject(NID_organizationalUnitName).contains(ClientCertificate.holderUnit),
+            case .success(let expiry) = verify([leaf], by: issued)
+        {
+            let holder = ClientCertificate(name: ClientCertificate.secretHolder, isNode: isNode)
+            return Verdict(identity: holder, expiry: expiry)
+        }
+        guard isNode, case .success(let expiry) = verify(chain, by: issued),
+            let name = leaf.subject(NID_commonName).last, name != ClientCertificate.secretHolder
+        else { return Verdict() }
+        var node: ClientCertificate = ClientCertificate(name: name, isNode: true)
+        node.needsPeerSecret = true
+        return Verdict(identity: node, expiry: expiry)
     }
 
     /// Whether the certificate's names are those of a node, regardless of its issuer.

@@ -28,7 +28,10 @@ struct AuthorityBundle: Sendable, Equatable {
     let revocationLists: [RevocationList]
 
     init(_ file: inout PEMFile, force: Bool = false) throws(TLSError) {
-        let pem = try file.read(force: force)
+        try self.init(try file.read(force: force))
+    }
+
+    init(_ pem: PEM) throws(TLSError) {
         (certificates, revocationLists) = (try pem.certificates(), try pem.revocationLists())
     }
 }
@@ -56,9 +59,18 @@ final class TrustStore: @unchecked Sendable {
     private let store: OpaquePointer
     private let revocationLists: [RevocationList]
 
-    init(_ authorities: [Certificate], revocationLists: [RevocationList]) throws(TLSError) {
+    /// The authorities that are derived from a cluster's secret.
+    let clusterAuthorities: [Certificate]
+
+    init(_ authorities: [Certificate], revocationLists: [RevocationList], trustsSystem: Bool = false)
+        throws(TLSError)
+    {
         guard let store = X509_STORE_new() else { throw TLSError("cannot load the authorities") }
         (self.store, self.revocationLists) = (store, revocationLists)
+        clusterAuthorities = authorities.filter(\.namesClusterAuthority)
+        if trustsSystem, X509_STORE_set_default_paths(store) != 1 {
+            throw TLSError("cannot load the system's authorities")
+        }
         for authority in authorities where X509_STORE_add_cert(store, authority.pointer) != 1 {
             throw TLSError("cannot load the authority \(authority.displayName)")
         }

@@ -67,14 +67,17 @@ final class Certificate: @unchecked Sendable, Hashable {
 
     /// Returns the values of one attribute of the subject, such as `NID_commonName`.
     func subject(_ attribute: Int32) -> [String] {
-        let subject = X509_get_subject_name(pointer)
+        Self.values(of: attribute, in: X509_get_subject_name(pointer))
+    }
+
+    static func values(of attribute: Int32, in name: OpaquePointer?) -> [String] {
         var values: [String] = []
-        var index = X509_NAME_get_index_by_NID(subject, attribute, -1)
+        var index = X509_NAME_get_index_by_NID(name, attribute, -1)
         while index >= 0 {
-            if let value = text(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index))) {
+            if let value = text(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, index))) {
                 values.append(value)
             }
-            index = X509_NAME_get_index_by_NID(subject, attribute, index)
+            index = X509_NAME_get_index_by_NID(name, attribute, index)
         }
         return values
     }
@@ -184,17 +187,40 @@ struct Identity: Sendable, Equatable {
     var leaf: Certificate { chain[0] }
 
     init(certificate: inout PEMFile, key: inout PEMFile, force: Bool = false) throws(TLSError) {
-        var chain = try certificate.read(force: force).certificates()
-        let privateKey = try key.read(force: force).privateKey()
+        try self.init(certificate: try certificate.read(force: force), key: try key.read(force: force))
+    }
+
+    init(certificate: PEM, key: PEM) throws(TLSError) {
+        var chain = try certificate.certificates()
+        let privateKey = try key.privateKey()
         guard let index = chain.firstIndex(where: privateKey.belongs) else {
-            throw TLSError(
-                line: "cannot use \(key.description): key values mismatch with \(certificate.description)")
+            throw TLSError(line: "cannot use \(key.source): key values mismatch with \(certificate.source)")
         }
         chain.insert(chain.remove(at: index), at: 0)
         (self.chain, self.key) = (chain, privateKey)
     }
 
     static func == (left: Identity, right: Identity) -> Bool { left.chain == right.chain }
+
+    func keyPair() throws(TLSError) -> KeyPair {
+        var pem: [UInt8] = []
+        for certificate in chain { pem += try certificate.pem() }
+        return KeyPair(certificate: pem, key: try key.pem())
+    }
+
+    /// Presents this identity on a connection, if the other side has named a secret's authority among those
+    /// that it trusts (RFC 8446, 4.2.4). Returns the result for `SSL_CTX_set_cert_cb`.
+    func presentIfRequested(on connection: OpaquePointer?) -> Int32 {
+        let names: OpaquePointer? = SSL_get0_peer_CA_list(connection)
+        let isRequested: Bool = (0..<max(0, OPENSSL_sk_num(names))).contains {
+            Certificate.isClusterAuthority(OpaquePointer(OPENSSL_sk_value(names, $0)))
+        }
+        guard isRequested else { return 1 }
+        SSL_certs_clear(connection)
+        return Certificate.withStack(of: chain.dropFirst()) {
+            SSL_use_cert_and_key(connection, leaf.pointer, key.pointer, $0, 1)
+        }
+    }
 
     /// Installs the identity in an `SSL_CTX`. Returns false on failure, for example if the key is too weak.
     func install(in context: OpaquePointer) -> Bool {

@@ -5,14 +5,16 @@ import NodeSettings
 import Primitives
 import ReplicaRuntime
 import Store
+import TLS
 
-/// For `--root-password-file`: creates the first user, enables authentication, and then admits clients.
+/// For `--secret-file` and `--root-password-file`: creates the first user, enables authentication, and then
+/// admits clients. While a cluster moves to a secret, it only creates the user.
 ///
-/// Every node that has the option proposes this, because the leader may lack it. Repeating it is harmless.
+/// Every node that has such an option proposes this, because the leader may lack it. Repeating it is harmless.
 final class AuthBootstrapper: LoopComponent {
-    private static let user: String = "root"
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
     private static let retryInterval: Instant.TimeAmount = .seconds(5)
+    private static let recheckInterval: Instant.TimeAmount = .milliseconds(500)
 
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -21,6 +23,8 @@ final class AuthBootstrapper: LoopComponent {
     private let submitter: CommandSubmitter
     private let passwords: PasswordVerifier
     private var nextCheck: Instant = .zero
+    /// Whether nothing is left to do, so that the next check need not wake the node.
+    private var isSettled: Bool = false
     /// The version of the users for which a step was last tried, and when to try again.
     private var attempt: (version: UInt64, retryAt: Instant)?
 
@@ -34,28 +38,40 @@ final class AuthBootstrapper: LoopComponent {
     }
 
     func register(with scheduler: TurnScheduler) {
-        guard let password = configuration.rootPassword else { return }
-        scheduler.addDeadline { [self] in nextCheck }
-        scheduler.on(.timers) { [self] in if nextCheck <= now { advance(password) } }
+        guard configuration.rootPassword != nil || configuration.tls?.cluster != nil else { return }
+        scheduler.addDeadline { [self] in isSettled ? .never : nextCheck }
+        scheduler.on(.timers) { [self] in if nextCheck <= now { advance() } }
     }
 
-    private func advance(_ password: Redacted) {
+    private func advance() {
         nextCheck = now + Self.pollInterval
         guard admission.knowsAuthState, !environment.isStopping else { return }
         let access: AccessSummary = admission.access
-        if access.isEnabled {
-            nextCheck = .never
+        if access.isEnabled, gate.awaitsAuthentication {
             gate.setAuthentication(enabled: true)
-            return gate.endWaitForAuthentication()
+            gate.endWaitForAuthentication()
         }
-        if let attempt, attempt.version == access.version, now < attempt.retryAt { return }
+        let missing: String? = missingUser(hasUsers: access.hasUsers)
+        let enables: Bool = gate.awaitsAuthentication || configuration.keepsAuthentication
+        let wasSettled: Bool = isSettled
+        isSettled = missing == nil && (access.isEnabled || !enables)
+        if isSettled {
+            // A restore or an etcd client may disable authentication again.
+            nextCheck = configuration.tls?.cluster == nil ? .never : now + Self.recheckInterval
+            return
+        }
+        if let attempt, !wasSettled, attempt.version == access.version, now < attempt.retryAt { return }
         attempt = (access.version, now + Self.retryInterval)
-        if !access.hasUsers {
+        if let missing {
+            // Without the option, nobody knows the password. It only marks the user as a lasting one.
+            let first: Redacted? = access.hasUsers ? nil : configuration.rootPassword
+            let password: Redacted = first ?? Redacted(Array(hexadecimal(Crypto.random(32)).utf8))
             passwords.hash(password, for: Ticket(client: ClientInfo(address: ""))) { [weak self] in
-                if case .success(let hash) = $0 { self?.createRoot(hash) }
+                if case .success(let hash) = $0 { self?.create(missing, hash) }
             }
         } else if core.keyspace.access.hasPermanentAdministrator {
-            report(.notice("enabling authentication, because of --root-password-file"))
+            let option: String = configuration.tls?.cluster == nil ? "--root-password-file" : "--secret-file"
+            report(.notice("enabling authentication, because of \(option)"))
             submitter.submitInternal(.act(AnyAction(SetAccessEnabled { $0.isEnabled = true })))
         } else {
             report(
@@ -65,9 +81,26 @@ final class AuthBootstrapper: LoopComponent {
         }
     }
 
-    private func createRoot(_ hash: Redacted) {
+    /// Returns the administrator to create, if any. One that is removed later returns at the next start.
+    private func missingUser(hasUsers: Bool) -> String? {
+        guard hasUsers else { return SecretHolder.users[0] }
+        guard configuration.tls?.cluster?.secretFile != nil, !isSettled else { return nil }
+        let users: [String: AccessUser] = core.keyspace.access.users
+        guard !SecretHolder.users.contains(where: { users[$0]?.isAdministrator == true }) else { return nil }
+        return SecretHolder.users.first { users[$0] == nil }
+    }
+
+    private func create(_ user: String, _ hash: Redacted) {
+        guard core.keyspace.access.users[user] == nil else { return }
+        if core.keyspace.access.isBootstrapped {
+            var action: PutUser = PutUser()
+            (action.user, action.password, action.roles) = (user, hash, [AccessRole.administrator])
+            report(.notice("creating the administrator \(user), as whom the secret's holder logs in"))
+            submitter.submitInternal(.act(AnyAction(action)))
+            return
+        }
         var action: BootstrapAccess = BootstrapAccess()
-        action.user = Self.user
+        action.user = user
         action.password = hash
         // The action needs a token. This one has no known secret, and expires at once.
         action.token.id = hexadecimal(Crypto.random(8))
