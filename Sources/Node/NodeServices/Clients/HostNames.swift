@@ -15,7 +15,7 @@ package final class HostNames {
         /// Until when callers wait for the lookup that is due; nil if none is.
         var deadline: Instant?
         var expiry: Instant = .zero
-        /// Nobody waits again for a resolver that was slow or has failed.
+        /// False after a slow or failed lookup, so that later requests do not wait for the resolver.
         var isWorthWaiting: Bool = true
     }
 

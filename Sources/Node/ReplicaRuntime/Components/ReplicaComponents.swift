@@ -70,7 +70,7 @@ package struct ReplicaComponents {
             // The reauthorizer runs after membership, and before any component that delivers data to a
             // client.
             Reauthorizer(services: services, replica: replica), operations.serviceState,
-            services.explainer, replica.membershipWaits, replica.deletionWaits, drain, services.clocks,
+            services.explainer, replica.deferred, drain, services.clocks,
             replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
             replica.watches, replica.streamer, replica.reaper, replica.waiterRenewer,
             replica.heartbeats, replica.health,

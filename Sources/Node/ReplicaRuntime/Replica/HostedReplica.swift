@@ -42,8 +42,7 @@ package final class HostedReplica: LoopComponent {
     package let holds: HoldManager
     let reaper: StaleClientReaper
     let reads: ReadHandler
-    let membershipWaits: MembershipChangeWaits
-    let deletionWaits: DeletionWaits
+    let deferred: DeferredResponses
     let waiterRenewer: WaiterRenewer
     let coordination: CoordinationHandler
     let imports: ImportHandler
@@ -73,8 +72,7 @@ package final class HostedReplica: LoopComponent {
         reads = ReadHandler(
             services: services, staleness: staleness, longPolls: longPolls, streamer: streamer,
             watches: watches)
-        membershipWaits = MembershipChangeWaits(services: services)
-        deletionWaits = DeletionWaits(services: services)
+        deferred = DeferredResponses(services: services)
         waiterRenewer = WaiterRenewer(services: services, longPolls: longPolls)
         coordination = CoordinationHandler(
             services: services, staleness: staleness, longPolls: longPolls, holds: holds,
@@ -85,9 +83,8 @@ package final class HostedReplica: LoopComponent {
             core: services.core, submitter: services.submitter, metrics: services.metrics,
             doctor: services.doctor, mailbox: services.queues.mailbox, probes: services.shared.probes)
         writes = WriteHandler(
-            services: services, longPolls: longPolls, membershipWaits: membershipWaits,
-            deletionWaits: deletionWaits,
-            coordination: coordination, heartbeats: heartbeats)
+            services: services, longPolls: longPolls, deferred: deferred, coordination: coordination,
+            heartbeats: heartbeats)
         transitions = TransitionRecorder(services: services, streamer: streamer)
         leadership = LeadershipHandler(
             services: services, peerSender: network.peerSender, longPolls: longPolls, transitions: transitions
@@ -243,8 +240,8 @@ package final class HostedReplica: LoopComponent {
 
     /// Whether no request waits for this replica.
     package var isIdle: Bool {
-        core.pending.isEmpty && waiters.isEmpty && calls.pendingCount == 0 && membershipWaits.isEmpty
-            && deletionWaits.isEmpty && heartbeats.isIdle
+        core.pending.isEmpty && waiters.isEmpty && calls.pendingCount == 0 && deferred.isEmpty
+            && heartbeats.isIdle
     }
 
     /// Ends all waiting requests and streams at shutdown.

@@ -25,8 +25,7 @@ package final class WriteHandler: LoopComponent {
     private let submitter: CommandSubmitter
     private let explainer: WriteExplainer
     private let longPolls: LongPollManager
-    private let membershipWaits: MembershipChangeWaits
-    private let deletionWaits: DeletionWaits
+    private let deferred: DeferredResponses
     private let coordination: CoordinationHandler
     private let heartbeats: HeartbeatHandler
     private let calls: CallScheduler
@@ -36,8 +35,8 @@ package final class WriteHandler: LoopComponent {
         [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: ResponseContext)] = []
 
     init(
-        services: RequestServices, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
-        deletionWaits: DeletionWaits, coordination: CoordinationHandler, heartbeats: HeartbeatHandler
+        services: RequestServices, longPolls: LongPollManager, deferred: DeferredResponses,
+        coordination: CoordinationHandler, heartbeats: HeartbeatHandler
     ) {
         environment = services.environment
         core = services.core
@@ -51,8 +50,7 @@ package final class WriteHandler: LoopComponent {
         explainer = services.explainer
         calls = services.admission.scheduler
         self.longPolls = longPolls
-        self.membershipWaits = membershipWaits
-        self.deletionWaits = deletionWaits
+        self.deferred = deferred
         self.coordination = coordination
         self.heartbeats = heartbeats
     }
@@ -71,13 +69,13 @@ package final class WriteHandler: LoopComponent {
         if plan.setting != nil, core.keyspace.leftSettingUnchanged(id) {
             inFlight[handle]?.audited.details.isUnchanged = true
         }
-        if deletionWaits.deferResponse(plan, id, outcome, on: handle) { return }
+        if deferred.deferDeletion(plan, id, outcome, on: handle) { return }
         if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
-            if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
+            if deferred.deferMembershipChange(plan, id, outcome, on: handle) { return }
             return coordination.finish(plan, id, outcome, on: handle)
         }
         if case .replayed(let first, let original) = outcome {
-            if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
+            if deferred.deferMembershipChange(plan, id, outcome, on: handle) { return }
             if first.isWaiting { return coordination.wait(for: original, plan, on: handle, isRepeat: true) }
             if var message = plan.message, message.wait != nil, outbox?.record(original) != nil {
                 message.isReplay = true
@@ -107,7 +105,15 @@ package final class WriteHandler: LoopComponent {
         switch outcome {
         case .deleted(0, _, _), .coordinated(.lock(.released(false))):
             inFlight[handle]?.audited.details.isUnchanged = true
-        case .transaction(let result, _) where !result.succeeded:
+        case .put(let put): inFlight[handle]?.audited.details.revision = put.revision.rawValue
+        case .deleted(_, let revision, _), .incremented(_, let revision, _):
+            inFlight[handle]?.audited.details.revision = revision.rawValue
+        case .coordinated(.lease(let lease)):
+            if case .revoked = lease { inFlight[handle]?.audited.details.record(lease, in: core.keyspace) }
+        case .replayed(let first, _) where !first.isCoordination: audit(first, of: plan, on: handle)
+        case .transaction(let result, let revision):
+            inFlight[handle]?.audited.record(result, of: plan, at: revision)
+            if result.succeeded { break }
             inFlight[handle]?.audited.details.conditionFailed = true
             inFlight[handle]?.audited.details.isUnchanged = result.results.allSatisfy {
                 switch $0 {
@@ -139,6 +145,11 @@ package final class WriteHandler: LoopComponent {
         if core.keyspace.agreedLevel < .newest, let older = plan.fallback(in: core.keyspace) {
             return write(older, on: handle, mustLog: mustLog)
         }
+        if core.keyspace.agreedLevel < .newest, case .operation(let change) = plan.change,
+            core.keyspace.lacksSupport(forSettingsIn: change)
+        {
+            return responder.reject(handle, .upgradeUnfinished, plan.traits)
+        }
         var operation = plan.operation(at: core.keyspace.revision)
         if case .coordinate = operation {
             quorum.addUnreachableMembers(to: &operation)
@@ -146,6 +157,18 @@ package final class WriteHandler: LoopComponent {
                 if !mustLog, servesWithoutLog(action, plan, on: handle) { return }
                 if type(of: action).code.family == AccessChange.code.family {
                     inFlight[handle]?.audited.details.access = AuditedAccess.fields(of: action)
+                    if core.keyspace.lacksSupport(forPersonIn: action) {
+                        return responder.reject(handle, .upgradeUnfinished, plan.traits)
+                    }
+                    if let reason = conflictWithSecret(action, on: handle) {
+                        return responder.reject(handle, .permissionDenied, plan.traits, detail: reason)
+                    }
+                    if (action as? PutIssuer)?.issuer.clientSecret != nil,
+                        !core.keyspace.storesProviderDetails
+                    {
+                        let detail: String = "a client secret needs format level 6: finish the upgrade first"
+                        return responder.reject(handle, .upgradeUnfinished, plan.traits, detail: detail)
+                    }
                 }
             }
             if let setting = plan.setting { operation = operation.naming(setting) }
@@ -159,6 +182,18 @@ package final class WriteHandler: LoopComponent {
         submitter.submit(
             operation, token: token, id: id, deadline: now + plan.timeout,
             idempotencyKey: plan.idempotencyKey, stamp: stamp, on: handle)
+    }
+
+    /// Returns why a change of access would undo what the cluster's secret promises, if it would.
+    private func conflictWithSecret(_ action: any Action, on handle: RequestHandle) -> String? {
+        if (action as? SetAccessEnabled)?.isEnabled == false, configuration.keepsAuthentication {
+            return "a cluster with a secret keeps authentication enabled"
+        }
+        guard (action as? CreateToken)?.token.isLogin == true,
+            inFlight[handle]?.principal?.token == SecretHolder.tokenID
+        else { return nil }
+        return "the secret's certificate is the login, and a token would outlast the secret: "
+            + "use the certificate, or `parley token create`"
     }
 
     /// Takes over a heartbeat, or rejects a check that can't run. Returns false for all other actions.
