@@ -19,6 +19,8 @@ public enum PlantedNodeBug: String, Sendable {
     case mirrorKeepsTokens
     /// Open requests are not reauthorized.
     case skipsReauthorization
+    /// A lock's waiter gets no lease, so it outlives its client.
+    case waitersNeverExpire
 }
 
 #if PARLEY_PLANTED

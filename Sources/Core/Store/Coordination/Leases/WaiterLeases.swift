@@ -238,6 +238,7 @@ extension Coordination {
 extension Keyspace {
     /// Starts the lease of a lock waiter. It lasts as long as the lock would.
     mutating func startLease(ofLockWaiter waiter: LockWaiterRow) {
+        if isPlanted(.waitersNeverExpire) { return }
         let timeToLive: Int64 = waiter.lease.flatMap { lease($0) }?.settings.timeToLive ?? waiter.timeToLive
         let time: WallTime = lastTime
         coordination.startLease(ofWaiter: waiter.request, timeToLive: timeToLive, at: time)
