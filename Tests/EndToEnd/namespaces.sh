@@ -148,4 +148,5 @@ check "and its data is removed" within 15 has_no_directory 4 2
 parley ns create a >/dev/null
 same "the name can be used again, for an empty store" key_not_found "$(code "$(url 1)/ns/a/kv/k")"
 check "whose revisions start above the old ones" test "$(call -X PUT "$(url 1)/ns/a/kv/k" -d 1 | jq .revision)" -gt "$revision"
-check "as do its fencing tokens" test "$(call -X POST "$(url 1)/ns/a/locks/held/acquire?owner=me" | jq .token)" -gt "$token"
+check "as do its fencing tokens" test "$(call -X POST "$(url 1)/ns/a/locks/other/acquire?owner=me" | jq .token)" -gt "$token"
+same "a lock that was held at the deletion is not granted yet" lock_held "$(code -X POST "$(url 1)/ns/a/locks/held/acquire")"

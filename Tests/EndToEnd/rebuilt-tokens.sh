@@ -33,6 +33,7 @@ for round in first rebuilt; do
     for name in a b a; do
         parley ns create "$name" >/dev/null
         grows "a new namespace $name has greater tokens" lock_token "$P/ns/$name"
+        get -X POST "$P/ns/$name/locks/a/release?token=$last" >/dev/null
         parley ns delete "$name" --confirm "$name" >/dev/null
     done
     end_all

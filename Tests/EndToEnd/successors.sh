@@ -62,6 +62,20 @@ check "the holder of a broken lock ends first" follows broken
 "$PARLEY_BIN" lock break d --force >/dev/null
 check "a forced break does not wait" "$PARLEY_BIN" lock d --wait 0s -- true
 
+"$PARLEY_BIN" ns create again --timeout 20s >/dev/null
+spawn again-old lock a --ns again --ttl 6s --grace 2s -- sh stubborn again old
+runs again
+"$PARLEY_BIN" ns delete again --confirm again --timeout 20s >/dev/null
+"$PARLEY_BIN" ns create again --timeout 20s >/dev/null
+spawn again-new lock a --ns again -- sh brief again
+check "the holder in a deleted namespace ends first" follows again
+
+spawn key-old lease hold --ttl 3s --grace 0s --put owned=1 -- sh stubborn key old
+runs key
+"$PARLEY_BIN" del owned >/dev/null
+check "a command is stopped when its key is deleted" within 10 grep -q 'the key owned was deleted' key-old.out
+check "an empty PARLEY_NS is an error" exits_with 2 env PARLEY_NS= "$PARLEY_BIN" del owned
+
 get -o /dev/null "$(url "$l")/tasks" --json '{"kind":"removed","timeout_ms":6000}'
 spawn removed-old worker --kinds removed --name w --grace 1s --once -- sh stubborn removed old
 runs removed

@@ -430,6 +430,24 @@ struct ClusterTimerTests {
         #expect(end >= ready + .seconds(30) && end <= ready + .milliseconds(30_500))
     }
 
+    @Test(arguments: [0, 3_600_000])
+    func `a node that starts a timer late promises no more than the leader has left`(skew: Int64) throws {
+        let fixture = Fixture()
+        let late = try #require(fixture.cluster.nodes.first { $0 !== fixture.leader })
+        late.wallSkew = skew
+        fixture.cluster.isolate(late.id)
+        fixture.grant("a", seconds: 30)
+        fixture.cluster.run(for: .seconds(10))
+        fixture.cluster.heal()
+        #expect(fixture.cluster.run(upTo: .seconds(5)) { late.replica.keyspace.lease("a") != nil })
+        fixture.grant("b", seconds: 30)
+        let left = try #require(fixture.deadline(of: "a", on: fixture.leader)) - fixture.cluster.now
+        #expect(fixture.cluster.run(upTo: .seconds(5)) { late.replica.keyspace.lease("b") != nil })
+        let timer = try #require(late.replica.keyspace.lease("a")).timer
+        let promised = late.replica.leastTimeLeft(on: timer, at: fixture.cluster.now)
+        #expect(abs(promised - left.milliseconds) < 100)
+    }
+
     @Test func `timers are restored from a snapshot and keep running`() throws {
         var limits = Replica.Limits()
         limits.checkpointLogBytes = 2_000

@@ -190,6 +190,31 @@ extension TimedStore {
         }
     }
 
+    @Test func `a lower revocation timeout applies only to members that join afterwards`() {
+        var store = TimedStore()
+        store.make("g", 2, revocation: 20_000)
+        store.join("g", "a")
+        store.make("g", revocation: 1_000)
+        store.join("g", "b")
+        store.advance(19_999)
+        #expect(store.owners("g") == "a a>b")
+        store.advance(1)
+        #expect(store.owners("g") == "b b")
+        store.join("g", "c")
+        store.advance(1_000)
+        #expect(store.owners("g") == "c c")
+    }
+
+    @Test func `a repeated join gets the partitions that the member has now`() {
+        var store = TimedStore()
+        store.make("g", 2)
+        let first = store.group(.join("g", worker: "a", timeToLive: 60_000))
+        store.join("g", "b")
+        guard case .joined(let assignment, _, _)? = store.keyspace.updating(first).output(GroupOutcome.self)
+        else { return #expect(Bool(false)) }
+        #expect(assignment.partitions.map(\.number) == [0])
+    }
+
     @Test func `group settings can change, but not the partition count while there are members`() {
         var store = TimedStore()
         #expect(store.join("g", "a") == nil)

@@ -67,6 +67,25 @@ extension LockFixture {
 @Suite struct LockDelayTests {
     private var scene = LockFixture()
 
+    @Test mutating func `a namespace with a reused name delays only what was held at the deletion`() {
+        var deleted = LockFixture()
+        let join = JoinGroup { ($0.group, $0.worker) = ("g", "w") }
+        let group = PutGroup { ($0.group, $0.partitions) = ("g", 1) }
+        #expect(deleted.lock("old") == "has it" && deleted.lockWithEtcd("e", lease: 1))
+        deleted.apply(.act(group))
+        deleted.apply(.act(join))
+        scene.keyspace.advanceCounters(byClock: 1_800_000_000_000, entropy: 1)
+        scene.keyspace.start(LockDelay(afterClosing: deleted.keyspace).narrowedToHolders())
+        scene.apply(.act(group))
+        scene.apply(.act(join))
+        #expect(scene.lock("new") != "has it" && !scene.lockWithEtcd("e", lease: 2))
+        #expect(scene.keyspace.assignment(of: "w", in: "g")?.partitions == [])
+        #expect(scene.lock("new", .write, "y") == "has it" && scene.lockWithEtcd("f", lease: 3))
+        scene.endDelays()
+        #expect(scene.lock("new") == "has it" && scene.lockWithEtcd("e", lease: 4))
+        #expect(scene.keyspace.assignment(of: "w", in: "g")?.partitions.count == 1)
+    }
+
     @Test mutating func `a store that has never had a lease grants locks at once`() {
         scene.restore(over: scene)
         #expect(scene.lock("a") == "has it")

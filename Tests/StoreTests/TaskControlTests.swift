@@ -42,6 +42,17 @@ import Testing
         #expect(store.state(id) == .ready)
     }
 
+    @Test mutating func `a task with the dedupe id of a cancelled one waits for that one's claim`() throws {
+        let old = store.add { $0.dedupe = "d" }
+        let claim = try #require(store.claim().first)
+        store.task(CancelTask(old))
+        let new = store.add { $0.dedupe = "d" }
+        store.advance(claim.timeout - 1)
+        #expect(new != old && store.state(new) == .waiting)
+        store.advance(1)
+        #expect(store.state(new) == .ready)
+    }
+
     @Test mutating func `heartbeats do not extend a time limit, and each attempt gets all of it`() throws {
         let id = store.add { $0.timeLimit = 10_000 }
         for _ in 1...3 {

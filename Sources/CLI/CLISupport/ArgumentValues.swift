@@ -149,9 +149,12 @@ package struct Environment: Sendable {
         let nodes = try endpoints(flag, tokenFile: tokenFile, timeout: timeout)
         // A namespace in the URLs of a flag takes precedence over the variable.
         let isNamedByURL = flag != nil && nodes[0].namespace != nil
-        guard let name = try isNamedByURL ? namespace : value(namespace, "PARLEY_NS") else { return nodes }
+        // An empty variable is likely an unset one in a script, which must not reach the default namespace.
+        guard let name = namespace ?? (isNamedByURL ? nil : verbatim("PARLEY_NS")) else { return nodes }
         let trimmed: String = name.trimmingWhitespace()
-        guard !trimmed.isEmpty else { throw .usage("the namespace is blank: name one, or default") }
+        guard !trimmed.isEmpty else {
+            throw .usage("the namespace in --ns or PARLEY_NS is blank: name one, or default")
+        }
         return nodes.map { $0.with(namespace: trimmed) }
     }
 

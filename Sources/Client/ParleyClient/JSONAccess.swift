@@ -43,6 +43,11 @@ extension ParleyResponse {
 }
 
 extension Problem {
+    /// Creates a problem that the client has found in a successful response.
+    package init(status: Int, detail: String) {
+        self.init(status: status, code: "", detail: detail, body: [])
+    }
+
     /// Creates a `Problem` (error details) from an error response, even if its body is not JSON.
     public init(_ response: ParleyResponse) {
         let json = try? response.json()

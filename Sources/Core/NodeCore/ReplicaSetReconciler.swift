@@ -45,7 +45,7 @@ package struct ReplicaSetReconciler {
 
     private func nextStep(for namespace: Namespace, _ node: inout Node, at now: Instant) -> Step? {
         guard namespace.settledVersion < namespace.version, node.replica.isReady,
-            node.replica.keyspace.historyID != nil
+            node.replica.keyspace.historyID != nil, !namespace.restored.awaitsLocks
         else { return nil }
         let adopted = node.replica.keyspace.memberList.version
         if adopted < namespace.version { return .adopt(version: namespace.version) }

@@ -1,5 +1,5 @@
 import Consensus
-import Primitives
+package import Primitives
 import Store
 
 // The leader decides by its monotonic clock that a replicated timer has expired, and records that in the log
@@ -45,6 +45,10 @@ extension Replica {
         var grace: GraceProgress?
         /// Whether the node does not serve clients yet, so that a grace period would run out unused.
         var delaysGrace: Bool = false
+        /// The wall clock in the current turn.
+        var wall: WallTime = WallTime(milliseconds: 0)
+        /// How old the restored state was in the first turn after it, in milliseconds.
+        var restoredAge: Int64?
     }
 
     /// How far a leader has got with restarting the renewable timers after an outage.
@@ -60,16 +64,33 @@ extension Replica {
     /// The running timers, by this node's clock.
     public var timers: TimerQueue { timing.queue }
 
+    /// Returns how many milliseconds a timer has left at least, on whichever replica fires it. This one may
+    /// have started it late, after a pause or a restart.
+    package func leastTimeLeft(on number: UInt64, at now: Instant) -> Int64 {
+        guard let left = timing.queue.timeLeft(on: number, at: now) else { return 0 }
+        // What the latest entry's timestamp lags too is only the difference between the clocks.
+        let lag: Int64 = timing.queue.lag(of: number, restoredAge: timing.restoredAge ?? 0) - max(0, logAge)
+        return max(0, left.milliseconds - max(0, lag))
+    }
+
+    /// The milliseconds from the latest applied timestamp to this node's wall clock.
+    private var logAge: Int64 { timing.wall.milliseconds - keyspace.lastTime.milliseconds }
+
+    mutating func recordWallClock(_ wall: WallTime) {
+        timing.wall = wall
+        if timing.restoredAge == nil { timing.restoredAge = max(0, logAge) }
+    }
+
     /// Restarts all timers from a restored state.
     mutating func restartTimers(at now: Instant) {
-        timing = Timing()
+        timing = Timing(wall: timing.wall)
         // Discard earlier store events: the restored state already reflects them.
         _ = keyspace.takeNotifications()
         var queue = TimerQueue()
         keyspace.coordination.forEachTimer { number, duration, remaining in
             var deadline = now + .milliseconds(Int(remaining))
             if isPlanted(.restartEndsTimers) { deadline = now }
-            queue.arm(number, at: deadline, duration: .milliseconds(Int(duration)), now: now)
+            queue.arm(number, at: deadline, duration: .milliseconds(Int(duration)), now: now, lag: nil)
         }
         timing.queue = queue
         // Also track each timer's wall-clock deadline. Monotonic time does not count downtime, and the whole
@@ -85,7 +106,7 @@ extension Replica {
             switch event {
             case .armed(let number, let milliseconds):
                 let duration = Instant.TimeAmount.milliseconds(Int(milliseconds))
-                timing.queue.arm(number, at: now + duration, duration: duration, now: now)
+                timing.queue.arm(number, at: now + duration, duration: duration, now: now, lag: logAge)
             case .deadline(let number, let time, let isExact):
                 timing.dates.insert(number, time, isExact: isExact)
             case .disarmed(let number):

@@ -309,6 +309,7 @@ public struct Replica: Sendable {
         if nextConfiguration == nil { raft.advanceLeaderCommit(at: now, into: &raftEffects) }
         performRaftEffects(at: now, into: &effects)
         batching.recordCommit(raft.commit, at: now)
+        recordWallClock(wall)
         let lacksIdentity = keyspace.history.id == nil
         if isServing {
             correctTime(at: now, wall: wall)

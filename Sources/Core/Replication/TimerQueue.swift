@@ -13,6 +13,8 @@ public struct TimerQueue: Sendable {
         var recordAt: Instant
         /// Whether the timer has expired, so that `deadline` is only the time of the next attempt to fire it.
         var hasExpired = false
+        /// By how many milliseconds the entry's timestamp preceded the start. Nil for a restored timer.
+        var lag: Int64?
     }
 
     /// The running timers by number. Never iterated, so that hash order can't influence effects.
@@ -47,9 +49,11 @@ public struct TimerQueue: Sendable {
     }
 
     /// Starts a timer that expires at `deadline`. `duration` is its full length.
-    mutating func arm(_ number: UInt64, at deadline: Instant, duration: Instant.TimeAmount, now: Instant) {
+    mutating func arm(
+        _ number: UInt64, at deadline: Instant, duration: Instant.TimeAmount, now: Instant, lag: Int64? = 0
+    ) {
         let recordAt = now + Self.recordingInterval(of: duration)
-        running[number] = Running(deadline: deadline, duration: duration, recordAt: recordAt)
+        running[number] = Running(deadline: deadline, duration: duration, recordAt: recordAt, lag: lag)
         due.insert(number, at: deadline)
         if recordAt < deadline { recordings.insert(number, at: recordAt) }
     }
@@ -65,6 +69,7 @@ public struct TimerQueue: Sendable {
     /// Moves a timer's deadline earlier, but never later.
     mutating func shorten(_ number: UInt64, to deadline: Instant) {
         guard var timer = running[number], deadline < timer.deadline else { return }
+        timer.lag = timer.lag.map { $0 - (timer.deadline - deadline).milliseconds }
         timer.deadline = deadline
         running[number] = timer
         due.insert(number, at: deadline)
@@ -84,6 +89,13 @@ public struct TimerQueue: Sendable {
     /// Returns the time until a timer expires, or nil if it is not running.
     public func timeLeft(on number: UInt64, at now: Instant) -> Instant.TimeAmount? {
         running[number].map { $0.hasExpired ? .zero : max(.zero, $0.deadline - now) }
+    }
+
+    /// Returns by how many milliseconds another replica may have started a timer earlier. `restoredAge` is
+    /// how old the state was from which the timers were restored.
+    func lag(of number: UInt64, restoredAge: Int64) -> Int64 {
+        guard let timer = running[number] else { return 0 }
+        return timer.lag ?? restoredAge + Self.recordingInterval(of: timer.duration).milliseconds
     }
 
     /// Returns up to `limit` due timers. Each is due again at `retryAt` unless it is disarmed first.

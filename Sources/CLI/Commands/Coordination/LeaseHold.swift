@@ -24,7 +24,8 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
             If this program is killed, the command is terminated too.
 
             A key given with --put belongs to one process: this exits with 75 while another process holds \
-            it. After a crash or a restore, it waits until the earlier lease has expired.
+            it. After a crash or a restore, it waits until the earlier lease has expired. If the key is \
+            deleted or loses its lease, the lease counts as lost from its next renewal.
             """)
 
     @OptionGroup var options: LeaseGrantOptions
@@ -83,9 +84,9 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
         do {
             for item in items { try create(item, under: lease.id, &keepAlive) }
             if let reaper {
-                code = try runCommand(lease.id, client.endpoints, &keepAlive, reaper)
+                code = try runCommand(lease.id, items, client.endpoints, &keepAlive, reaper)
             } else {
-                try hold(lease, &keepAlive)
+                try hold(lease, items, &keepAlive)
             }
         } catch {
             // Revoke the lease after any failure. If the revocation fails too, the lease expires by itself.
@@ -96,7 +97,7 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
         if code != 0 { throw ExitCode(code) }
     }
 
-    /// Waits for the lock delay after a restore.
+    /// Waits for the lock delay after a restore, or after the deletion of a namespace.
     private func create(_ item: Item, under lease: String, _ keepAlive: inout KeepAlive) throws {
         var hasWaited: Bool = false
         while true {
@@ -113,21 +114,35 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
             }
             if !exchange(&hasWaited, with: true) {
                 Terminal.write(
-                    "parley: after a restore, the key \(item.name) waits for earlier leases to expire\n",
+                    "parley: the key \(item.name) waits for the leases of an earlier history to expire\n",
                     to: STDERR_FILENO)
             }
             try keepAlive.pauseBetweenPolls()
         }
     }
 
-    private func hold(_ lease: LeaseInfo, _ keepAlive: inout KeepAlive) throws(CommandFailure) {
+    /// Renews the lease, and throws if one of its keys is free for another process.
+    private func renew(_ lease: String, of items: [Item], _ client: inout ClusterClient<CurlTransport>)
+        throws(ClientError) -> [UInt8]
+    {
+        let body: [UInt8] = try client.renew(lease: lease).body
+        for item in items {
+            guard try client.get(item.key, metadata: true)?.metadata?.text("lease") != lease else { continue }
+            throw .refused(Problem(status: 404, detail: "the key \(item.name) was deleted or overwritten"))
+        }
+        return body
+    }
+
+    private func hold(_ lease: LeaseInfo, _ items: [Item], _ keepAlive: inout KeepAlive)
+        throws(CommandFailure)
+    {
         try printLine(connection.json ? lease.body : Terminal.printable(lease.id.rawBytes).rawBytes)
         while true {
             keepAlive.pause()
             if keepAlive.stopSignal() != nil { return }
             var body: [UInt8]?
             try keepAlive.renewIfDue { client throws(ClientError) in
-                body = try client.renew(lease: lease.id).body
+                body = try renew(lease.id, of: items, &client)
             }
             if connection.json, let body { try printLine(body) }
         }
@@ -138,13 +153,14 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
     }
 
     private func runCommand(
-        _ lease: String, _ endpoints: [Endpoint], _ keepAlive: inout KeepAlive, _ reaper: ProcessReaper
+        _ lease: String, _ items: [Item], _ endpoints: [Endpoint], _ keepAlive: inout KeepAlive,
+        _ reaper: ProcessReaper
     ) throws(CommandFailure) -> Int32 {
         let environment = ChildEnvironment([("PARLEY_LEASE", lease)], endpoints: endpoints)
         let end = keepAlive.run(
             command, environment: environment, grace: grace?.span ?? HoldTiming.defaultGrace, reaper: reaper,
             keeping: "lease \(lease)"
-        ) { client throws(ClientError) in _ = try client.renew(lease: lease) }
+        ) { client throws(ClientError) in _ = try renew(lease, of: items, &client) }
         guard case .exited(let code) = end else {
             throw CommandFailure(.lost, "the lease was lost, and the command stopped")
         }

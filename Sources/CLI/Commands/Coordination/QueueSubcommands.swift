@@ -76,8 +76,18 @@ struct QueueSubcommand: ParsableCommand {
                 "POST", ParleyRequest.path("/queues", queue, "/receive"), query: query,
                 headers: isJSON ? [("Accept", "application/json")] : [])
             var client = try connection.client(waiting: wait?.span ?? .zero)
-            let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
-            if response.status == 204 {
+            let response = try withClientErrors { () throws(ClientError) -> ParleyResponse? in
+                do throws(ClientError) {
+                    return try client.sendChecked(request)
+                } catch {
+                    // The message of an earlier attempt has returned to the queue.
+                    guard case .refused(let problem) = error, problem.code == "grant_ended" else {
+                        throw error
+                    }
+                    return nil
+                }
+            }
+            guard let response, response.status != 204 else {
                 throw CommandFailure(.notFound, "the queue '\(queue)' has no message available")
             }
             if isJSON { return printResponse(response.body) }

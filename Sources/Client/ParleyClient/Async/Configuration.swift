@@ -38,7 +38,8 @@ extension AsyncParley {
             }
         }
 
-        /// Reads the command line's environment variables. An empty variable counts as unset.
+        /// Reads the command line's environment variables. An empty variable counts as unset, except
+        /// that an empty `PARLEY_NS` is an error.
         public static func fromEnvironment() throws -> Configuration {
             if let problem = removedTokenProblem(variable: variable) { throw UsageError(problem) }
             let file = variable("PARLEY_TOKEN_FILE")
@@ -49,7 +50,11 @@ extension AsyncParley {
             var configuration = try Configuration(
                 endpoints: [variable("PARLEY_ENDPOINTS") ?? "http://127.0.0.1:7071"], token: token,
                 tokenFile: token == nil ? file : nil)
-            if let namespace = try variable("PARLEY_NS").map(checkedNamespace) {
+            if getenv("PARLEY_NS") != nil {
+                guard let name = variable("PARLEY_NS") else {
+                    throw UsageError("PARLEY_NS is blank: name a namespace, or default")
+                }
+                let namespace: String = try checkedNamespace(name)
                 configuration.endpoints = configuration.endpoints.map { $0.with(namespace: namespace) }
             }
             if let text = variable("PARLEY_TIMEOUT") {

@@ -39,6 +39,19 @@ package struct ReplayRules: Sendable {
     var keepsLoginsInRoot: Bool { level >= 5 }
     /// A write that repeats the stored settings changes nothing.
     var ignoresRepeatedSettings: Bool { level >= 5 }
+    /// The roles of an issuer's user follow from its stored claims, issuers have quotas, and users can be
+    /// suspended.
+    var tracksSubjects: Bool { level >= 6 }
+    /// What referred to a removed user, role or namespace does not apply to the next one of its name.
+    var forgetsRemovedNames: Bool { level >= 6 }
+    /// Owner labels can be replaced, and cover namespaces and queues. Access control has transactions.
+    var adoptsSettings: Bool { level >= 6 }
+    /// An issuer can have a client secret, and its metadata list its features.
+    var storesProviderDetails: Bool { level >= 6 }
+    /// Nodes can join with a join token, and get their certificates from the cluster.
+    var certifiesHosts: Bool { level >= 6 }
+    /// Removing a host that has expired keeps it from returning.
+    var removesExpiredHosts: Bool { level >= 6 }
 
     // MARK: Tasks and groups
 
@@ -69,6 +82,8 @@ package struct ReplayRules: Sendable {
     var restartsCreationOnMove: Bool { level >= 5 }
     /// The state records what the lock delay after a restore needs.
     var delaysLocksAfterRestore: Bool { level >= 5 }
+    /// A new namespace grants nothing that a client of a deleted one with its name may still hold.
+    var awaitsDeletedHolders: Bool { level >= 6 }
     var dividesQuotas: Bool { level >= 6 }
     /// A pin passes only to a node's replacement. A restore onto other nodes ends it.
     var keepsPins: Bool { level >= 6 }
@@ -90,6 +105,8 @@ extension Keyspace {
         if !old.delaysLocksAfterRestore, rules.delaysLocksAfterRestore { recordLongestLease() }
         if !old.expiresWaiters, rules.expiresWaiters { startWaiterLeases() }
         if !old.seedsTokens, rules.seedsTokens { coordination.seedTokens(at: lastTime) }
+        if !old.forgetsRemovedNames, rules.forgetsRemovedNames { forgetRemovedNames() }
+        if !old.tracksSubjects, rules.tracksSubjects { indexSubjects() }
         // Namespaces then update their copies, and drop the users of others.
         if !old.keepsLoginsInRoot, rules.keepsLoginsInRoot, access.isBootstrapped { recordAccessChange() }
         // The cached permissions were resolved by the old rules.

@@ -97,6 +97,17 @@ extension Keyspace {
         }
     }
 
+    /// Returns an outcome with what it grants now. A member's partitions may have changed since it joined.
+    package func updating(_ outcome: Outcome) -> Outcome {
+        if case .replayed(let first, let request) = outcome {
+            return .replayed(updating(first), original: request)
+        }
+        guard case .joined(let old, let lease, let isNew)? = outcome.output(GroupOutcome.self),
+            let current = assignment(of: old.worker, in: old.group)
+        else { return outcome }
+        return .done(GroupOutcome.joined(current, lease, isNew: isNew))
+    }
+
     private func renewal(of granted: Lease) -> (any Action)? {
         let current: Lease = lease(granted.id) ?? granted
         guard current.grantedAt == granted.grantedAt, current.grantedRevision == granted.grantedRevision

@@ -17,7 +17,7 @@ package struct ReplicaLocks: Sendable {
     package init(state: Keyspace, unapplied: [Entry], hasData: Bool) {
         var state: Keyspace = state
         for entry in unapplied { state.replay(entry) }
-        delay = LockDelay(after: state)
+        delay = LockDelay(afterClosing: state)
         self.hasData = hasData
     }
 
@@ -27,7 +27,7 @@ package struct ReplicaLocks: Sendable {
         }
         let replica: ClosedReplica = try ClosedReplica(
             path, identity: identity, limits: limits, committed: LogIndex(.max))
-        delay = LockDelay(after: try replica.loadState())
+        delay = LockDelay(afterClosing: try replica.loadState())
         hasData = try VoterState.read(from: path, on: ReadOnlyDisk())?.hasVote ?? true
     }
 }

@@ -1,7 +1,9 @@
 import API
 import Admission
+import NodeCore
 import NodeServices
 import Primitives
+import Replication
 import Store
 
 /// Makes sure that a grant, such as a lock or a claim, is current when it is sent, and bounds its validity.
@@ -60,7 +62,7 @@ final class GrantVerifier: EnvironmentAccess {
                 duration: duration, waited: max(0, (granted - since).milliseconds), age: age(of: request))
         }
         for timer in core.keyspace.limitTimers(ofGrant: outcome, to: action) {
-            validity.limit = min(validity.limit, core.timeLeft()(timer) ?? 0)
+            validity.limit = min(validity.limit, core.node.replica.leastTimeLeft(on: timer, at: now))
         }
         return validity
     }
@@ -110,7 +112,7 @@ final class GrantVerifier: EnvironmentAccess {
         guard let renewed = durations.compactMap({ $0 }).min(), renewed > 0 else {
             return rejectEnded(plan, id, on: handle)
         }
-        let kept: Outcome = outcome.keepingGrants(where: durations.map { $0 != nil })
+        let kept: Outcome = core.keyspace.updating(outcome.keepingGrants(where: durations.map { $0 != nil }))
         let duration: Int64 = min(renewed, core.keyspace.duration(ofGrant: kept, to: action) ?? renewed)
         guard age(of: request) < max(duration, Self.minDelay) else {
             return rejectUnconfirmed(plan, id, on: handle)

@@ -46,6 +46,12 @@ package struct PutGroup: AuthorizedAction {
             guard members == 0 else { throw .group(.hasMembers(group, members)) }
             found.partitions = partitions
         }
+        if let revocationTimeout, revocationTimeout < found.revocationTimeout, state.rules.revokesGracefully {
+            for var member in state.groupMembers(of: group) {
+                member.formerTimeout = max(member.formerTimeout, found.revocationTimeout)
+                state.coordination.set(.member(member.worker, of: group), member)
+            }
+        }
         found.revocationTimeout = revocationTimeout ?? found.revocationTimeout
         let isSameStrategy = strategy.map { $0 == found.strategy } ?? true
         found.strategy = strategy ?? found.strategy

@@ -51,7 +51,7 @@ extension Coordination {
 
     /// Removes a member whose lease has ended. Its partitions are reassigned before the command ends.
     mutating func removeGroupMember(_ row: RowKey) {
-        let name = String(decoding: row.bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)
+        let name: String = row.firstName
         if row.kind == .fencedMember {
             remove(row)
             groupsToRebalance.insert(name)
@@ -89,6 +89,9 @@ extension Coordination {
             return true
         }
         let assignments = plan.assignments
+        if delaysPartitions(of: name) {
+            plan.withheld.formUnion(assignments.indices.filter { plan.indexes[assignments[$0].owner] == nil })
+        }
         let targets = PartitionAssignor(
             targets: assignments.map { plan.indexes[$0.next == 0 ? $0.owner : $0.next] },
             owners: assignments.map { plan.indexes[$0.owner] }, members: members.map(\.worker),
@@ -140,7 +143,8 @@ extension Coordination {
                 member.timer = 0
             }
             if plan.mustRelease[index] {
-                member.timer = arm(.revocation(row), milliseconds: plan.group.revocationTimeout)
+                let timeout: Int64 = max(plan.group.revocationTimeout, member.formerTimeout)
+                member.timer = arm(.revocation(row), milliseconds: timeout)
             }
             if member != old { set(row, member) }
             if member.state != old.state {
@@ -166,7 +170,7 @@ private struct Rebalance {
     var hasChanged: [Bool]
     /// For each member, whether this rebalance revoked one of its partitions.
     var mustRelease: [Bool]
-    /// The partitions on which fenced members may still be working.
+    /// The partitions on which fenced members, or those of an earlier namespace, may still be working.
     var withheld: Set<Int> = []
 
     init(_ group: PartitionGroup, _ members: [GroupMember], _ assignments: [PartitionAssignment]) {

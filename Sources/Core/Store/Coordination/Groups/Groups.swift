@@ -70,6 +70,9 @@ public struct GroupMember: FieldCodable, Equatable {
     package internal(set) var joinedAt = WallTime(milliseconds: 0)
     /// Whether the member took its name over from another process, which may still send requests.
     package internal(set) var isSuccessor: Bool = false
+    /// The longest revocation timeout that the group has lowered since the member joined, or zero. The member
+    /// may not have noticed the change.
+    var formerTimeout: Int64 = 0
     package init() {}
 
     /// Whether the member still owns partitions that it must release.
@@ -87,12 +90,14 @@ public struct GroupMember: FieldCodable, Equatable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         try fields(&reader)
         if !reader.isAtEnd { isSuccessor = try reader.bool() }
+        if !reader.isAtEnd { formerTimeout = try reader.signed() }
     }
 
     package func encode(into writer: inout ByteWriter) {
         var copy: GroupMember = self
         copy.fields(&writer)
-        if isSuccessor { writer.bool(true) }
+        if isSuccessor || formerTimeout > 0 { writer.bool(isSuccessor) }
+        if formerTimeout > 0 { writer.signed(formerTimeout) }
     }
 }
 

@@ -138,12 +138,17 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         }
         // After a restore, the name may have been used between the backup and the failure.
         let isReused =
-            state.coordination.remove(RowKey(.deletedNamespace, name)) || state.history.origin != nil
+            state.hasForgottenNamespaces || state.coordination.remove(RowKey(.deletedNamespace, name))
+            || state.history.origin != nil
+        state.settleGrants(on: name, isRestored: false)
+        let awaitsLocks: Bool = state.rules.awaitsDeletedHolders && !state.deletedLocks(of: name).isEmpty
         for index in shards.indices {
+            shards[index].restored.awaitsLocks = awaitsLocks
             (shards[index].group, shards[index].continuesCounters) = (state.nextGroupID(), isReused)
             state.set(shards[index])
         }
-        let reportsGrants: Bool = isReused && state.rules.reportsGrantsOnCreation
+        let reportsGrants: Bool =
+            isReused && state.rules.reportsGrantsOnCreation && !state.rules.forgetsRemovedNames
         return NamespaceChange {
             $0.shards = shards
             $0.isNew = true
@@ -196,7 +201,9 @@ package struct DeleteNamespace: NamespaceAction, AuthorizedAction {
         state.awaitLocks(of: state.shards(of: name))
         state.removeNamespace(name)
         // The result may be stored under an idempotency key, so its format depends on the level.
-        guard state.rules.reportsGrantsOnDeletion else { return NamespaceChange() }
+        guard state.rules.reportsGrantsOnDeletion, !state.rules.forgetsRemovedNames else {
+            return NamespaceChange()
+        }
         return NamespaceChange { $0.remainingGrants = state.access.grants(naming: name) }
     }
 }

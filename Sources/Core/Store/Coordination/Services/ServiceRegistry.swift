@@ -83,6 +83,9 @@ extension RowKey {
             .map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// The first name, also if other bytes follow it.
+    var firstName: String { String(decoding: bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self) }
+
     var lastName: String { names.last ?? "" }
 
     /// The instance whose key ends the key of an instance's row or index row.

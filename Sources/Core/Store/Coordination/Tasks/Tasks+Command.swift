@@ -14,9 +14,13 @@ extension Keyspace {
 
     /// Returns the number of milliseconds until a task may be claimed.
     func delay(of new: NewTask) -> Int64 {
-        switch new.start {
-        case .after(let milliseconds): milliseconds
-        case .at(let time): max(0, time.milliseconds - lastTime.milliseconds)
+        let predecessor: TaskRecord? = new.dedupe.flatMap {
+            coordination.task(withDedupeID: $0, of: new.kind)
+        }
+        let stop: Int64 = predecessor.map { coordination.timeToStop(of: $0, at: lastTime) } ?? 0
+        return switch new.start {
+        case .after(let milliseconds): max(stop, milliseconds)
+        case .at(let time): max(stop, time.milliseconds - lastTime.milliseconds)
         }
     }
 

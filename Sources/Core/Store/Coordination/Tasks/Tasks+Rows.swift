@@ -197,8 +197,8 @@ extension Coordination {
         }
         if blockers > 0 || delay > 0 {
             let timer = delay > 0 ? arm(.task(.start(id.number)), milliseconds: delay) : 0
-            if timer > 0, case .at(let time) = new.start {
-                notifications.append(.deadline(timer, time, isExact: true))
+            if timer > 0, case .at = new.start {
+                notifications.append(.deadline(timer, task.due, isExact: true))
             }
             task.status = .waiting(timer: timer, blockers: blockers)
         }
@@ -226,7 +226,7 @@ extension Coordination {
     }
 
     /// Returns for how many milliseconds a worker may still be running a task that was cancelled.
-    private func timeToStop(of task: TaskRecord, at time: WallTime) -> Int64 {
+    func timeToStop(of task: TaskRecord, at time: WallTime) -> Int64 {
         guard rules.revokesGracefully, task.state == .cancelled, task.attempts > 0, let end = task.finishedAt
         else { return 0 }
         return min(max(end.milliseconds + task.timeout - time.milliseconds, 0), task.timeout)

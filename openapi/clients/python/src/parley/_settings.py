@@ -46,6 +46,8 @@ def base_urls(endpoints: str | Sequence[str] | None, namespace: str | None) -> l
         raise ValueError("a client needs at least one endpoint")
     if namespace is None:
         namespace = variable("PARLEY_NS")
+        if namespace is None and "PARLEY_NS" in os.environ:
+            raise ValueError("PARLEY_NS is blank: name a namespace, or default")
     if namespace is None:
         return urls
     path = "" if namespace == "default" else f"/ns/{segment(namespace)}"

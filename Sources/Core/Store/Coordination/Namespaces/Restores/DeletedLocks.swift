@@ -1,5 +1,5 @@
 // The holders of a deleted or replaced group's locks learn of the loss only at their next renewal. So its
-// nodes report the locks once their replicas have closed, and a restored group starts only after that.
+// nodes report the locks once their replicas have closed, and a successor starts only after that.
 
 package import Primitives
 
@@ -114,7 +114,7 @@ package struct ReportDeletedLocks: Action {
     }
 }
 
-/// Passes the reported locks on to a namespace's restored groups, which can then start.
+/// Passes the reported locks on to a namespace's new or restored groups, which can then start.
 package struct InheritLocks: Action {
     package static let code: ActionCode = ActionCode(121, 15)
     private var name: String = ""
@@ -154,12 +154,16 @@ package struct InheritLocks: Action {
                     + "because the most recent locks may be granted again")
             state.set(job)
         }
+        // A restore may also bring back holders, which only the delay of all locks covers.
+        let isEmpty: Bool = state.rules.awaitsDeletedHolders && !heirs.contains(where: \.isRestoring)
         for var record in records {
+            let delay: LockDelay =
+                isEmpty && record.isComplete ? record.delay.narrowedToHolders() : record.delay
             let hasSameLayout: Bool = record.sharding == layout
             if hasSameLayout {
-                own[record.name, default: LockDelay()].formUnion(record.delay)
+                own[record.name, default: LockDelay()].formUnion(delay)
             } else {
-                common.formUnion(record.delay)
+                common.formUnion(delay)
             }
             // From here on the new groups hold the delay, so an operator can end it for good.
             if hasSameLayout ? heirs.contains(where: { $0.name == record.name }) : heirs.count == shards.count

@@ -1,5 +1,6 @@
 // A restore forgets who has acquired a lock since the backup. So no earlier lease can be renewed, and no lock
-// is granted until the earlier holders must have noticed that.
+// is granted until the earlier holders must have noticed that. A namespace that is created under the name of
+// a deleted one likewise waits for that one's holders.
 
 package import Primitives
 
@@ -35,6 +36,20 @@ package struct LockDelay: FieldCodable, Equatable {
     /// Examines the leases of a state that is about to be replaced.
     package init(after state: Keyspace) { self.init(after: state, searching: Self.maxSearched) }
 
+    /// Also lists the holders of short leases, which suffices for a state that can no longer change.
+    package init(afterClosing state: Keyspace) {
+        self.init(after: state)
+        guard !omitsLongHolders else { return }
+        let leases: [Lease] = state.leases(limit: Self.maxSearched)
+        if leases.count == Self.maxSearched { holders.omit(.full, milliseconds: milliseconds) }
+        for lease in leases where lease.delay < Self.longLease {
+            // Among the keys, they would displace the long ones.
+            Self.forEachHolder(of: lease, in: state) { holder, isLock in
+                if isLock { holders.insert(holder) }
+            }
+        }
+    }
+
     init(after state: Keyspace, searching limit: Int) {
         let leases: [Lease] = state.leases(limit: limit)
         milliseconds = state.longestLease
@@ -49,27 +64,48 @@ package struct LockDelay: FieldCodable, Equatable {
             add(Holder(lock: lock, proof: row.lastName, milliseconds: state.remainingDelay(in: row)))
         }
         for lease in leases where lease.delay >= Self.longLease {
-            for row in state.holds(ofLease: lease.id) where row.kind == .lockHolder {
-                add(
-                    Holder(
-                        lock: LockID(of: row).delayHash, proof: "\(lease.id) #\(row.lastNumber)",
-                        milliseconds: lease.delay
-                    ))
-            }
-            guard !lease.isPrivate || lease.hasLockKey else { continue }
-            let hasOnlyLocks: Bool =
-                state.keys(ofLease: lease.id, limit: Self.maxLockKeys + 1).count <= Self.maxLockKeys
-                || state.hasSession(lease.id)
-            let suffixes: [[UInt8]] = contenderSuffixes(ofLease: lease.id)
-            state.forEachKey(ofLease: lease.id) { row in
-                let key: [UInt8] = row.key
-                let name: ArraySlice<UInt8> = lockName(of: key, suffixes: suffixes)
-                let holder: Holder = Holder(
-                    lock: fnv1a(name), proof: lease.isPrivate ? "" : lease.id, milliseconds: lease.delay)
-                if hasOnlyLocks || name.count < key.count { add(holder) } else { keys.insert(holder) }
-                return true
+            Self.forEachHolder(of: lease, in: state) { holder, isLock in
+                if isLock { add(holder) } else { keys.insert(holder) }
             }
         }
+    }
+
+    /// Visits a lease's locks, memberships and keys. `isLock` is false for a key that is probably data.
+    private static func forEachHolder(
+        of lease: Lease, in state: Keyspace, _ body: (Holder, _ isLock: Bool) -> Void
+    ) {
+        for row in state.holds(ofLease: lease.id) {
+            if row.kind == .lockHolder {
+                let proof: String = "\(lease.id) #\(row.lastNumber)"
+                body(Holder(lock: LockID(of: row).delayHash, proof: proof, milliseconds: lease.delay), true)
+            } else if row.kind == .groupMember || row.kind == .fencedMember {
+                let group: UInt64 = delayHash(ofGroup: row.firstName)
+                body(Holder(lock: group, proof: lease.id, milliseconds: lease.delay), true)
+            }
+        }
+        guard !lease.isPrivate || lease.hasLockKey else { return }
+        let hasOnlyLocks: Bool =
+            state.keys(ofLease: lease.id, limit: maxLockKeys + 1).count <= maxLockKeys
+            || state.hasSession(lease.id)
+        let suffixes: [[UInt8]] = contenderSuffixes(ofLease: lease.id)
+        state.forEachKey(ofLease: lease.id) { row in
+            let key: [UInt8] = row.key
+            let name: ArraySlice<UInt8> = lockName(of: key, suffixes: suffixes)
+            let holder: Holder = Holder(
+                lock: fnv1a(name), proof: lease.isPrivate ? "" : lease.id, milliseconds: lease.delay)
+            body(holder, hasOnlyLocks || name.count < key.count)
+            return true
+        }
+    }
+
+    /// Short leases are not listed then, because the omitted ones would wait as long as the others.
+    private var omitsLongHolders: Bool { holders.omittedMilliseconds >= Self.longLease }
+
+    /// Drops the delay of all locks from a delay that was taken after closing, if it lists every holder.
+    func narrowedToHolders() -> LockDelay {
+        var narrowed: LockDelay = self
+        if !omitsLongHolders { narrowed.milliseconds = 0 }
+        return narrowed
     }
 
     var longest: Int64 { max(milliseconds, holders.longest, keys.longest) }
@@ -123,7 +159,9 @@ public struct RestoreDelay: FieldCodable, Equatable, Sendable {
     /// `remedy` ends the delay of this lock alone.
     package func explanation(remedy: String? = nil) -> String {
         let seconds: Int64 = (milliseconds + 999) / 1_000
-        let reason: String = "after a restore, an earlier client may rely on this lock for up to \(seconds) s"
+        let reason: String =
+            "after a restore or a deletion of the namespace, an earlier client may rely on this lock "
+            + "for up to \(seconds) s"
         guard scope != .allLocks else { return reason }
         let store: String = shard.map { "shard \($0) (/ns/NAME.\($0)/locks/…)" } ?? "this namespace"
         let step: String =
@@ -176,15 +214,22 @@ private func lockName(of key: [UInt8], suffixes: [[UInt8]]) -> ArraySlice<UInt8>
     key.dropLast(suffixes.first { key.suffix($0.count) == $0[...] }?.count ?? 0)
 }
 
+private func delayHash(ofGroup name: String) -> UInt64 { fnv1a(RowKey(.group, name).bytes) }
+
+extension Coordination {
+    /// Whether members of an earlier namespace's group may still be working on its partitions.
+    func delaysPartitions(of group: String) -> Bool {
+        first(RowKey(.restoreDelay, "\(delayHash(ofGroup: group))")) != nil && rules.awaitsDeletedHolders
+    }
+}
+
 extension LockID {
     fileprivate var delayHash: UInt64 { fnv1a(row.bytes) }
 }
 
 extension RowKey {
     /// Nil for a delay that several locks share.
-    fileprivate var delayHash: UInt64? {
-        UInt64(String(decoding: bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self))
-    }
+    fileprivate var delayHash: UInt64? { UInt64(firstName) }
 }
 
 extension Lease {
@@ -244,13 +289,14 @@ extension Keyspace {
     }
 
     fileprivate mutating func delayLongLocks(_ delay: LockDelay) {
+        let covered: Int64 = rules.awaitsDeletedHolders ? remainingDelay(in: Self.allLocks) : 0
         for (kind, holders) in [(HolderKind.holders, delay.holders), (.keys, delay.keys)] {
-            for holder in holders.listed {
+            for holder in holders.listed where holder.milliseconds > covered {
                 startDelay(
                     in: RowKey(.restoreDelay, names: ["\(holder.lock)", holder.proof]),
                     milliseconds: holder.milliseconds)
             }
-            guard holders.omittedMilliseconds > 0 else { continue }
+            guard holders.omittedMilliseconds > covered else { continue }
             // The backup itself may have been taken during such a delay.
             var all: LongHolders = omitted(kind)
             all.omit(holders.omitted, milliseconds: holders.omittedMilliseconds)
@@ -279,7 +325,12 @@ extension Keyspace {
         return holders
     }
 
-    var hasRestoreDelay: Bool { history.origin != nil && coordination.first(RowKey(.restoreDelay)) != nil }
+    /// Spares most stores the search for delays. The revisions of a reused name begin with a jump.
+    private var mayHavePredecessor: Bool {
+        history.origin != nil || revision.rawValue >= Self.countersBetweenHistories
+    }
+
+    var hasRestoreDelay: Bool { mayHavePredecessor && coordination.first(RowKey(.restoreDelay)) != nil }
 
     func restoreDelay(of lock: LockID) -> RestoreDelay? {
         hasRestoreDelay ? restoreDelay(ofHash: lock.delayHash, among: [.holders]) : nil
@@ -377,13 +428,19 @@ extension Keyspace {
             coordination.remove(kind.filterRow)
         }
         for lock in coordination.keys(RowKey(.lock)) { coordination.markDirty(LockID(of: lock)) }
+        guard rules.awaitsDeletedHolders else { return }
+        let hashes: Set<UInt64?> = Set(rows.map(\.delayHash))
+        for group in coordination.keys(RowKey(.group)).map(\.firstName)
+        where hashes.contains(delayHash(ofGroup: group)) {
+            coordination.groupsToRebalance.insert(group)
+        }
     }
 
     /// A conditional put with a lease or a time to live can acquire a lock, so it waits for the delay too.
     func checkLockDelay(ofConditionalPut key: @autoclosure () -> [UInt8], lease: LeaseChoice)
         throws(Rejection)
     {
-        guard history.origin != nil, lease != .current else { return }
+        guard mayHavePredecessor, lease != .current else { return }
         let id: String = if case .existing(let id) = lease { id } else { "" }
         if predatesRestore(lease: id) { throw .coordination(.leaseNotFound(id)) }
         if let delay = restoreDelay(ofKey: key(), lease: id) {
@@ -392,7 +449,7 @@ extension Keyspace {
     }
 
     func checkLockDelay(of transaction: RangeTransaction) throws(Rejection) {
-        guard history.origin != nil, transaction.isConditional else { return }
+        guard mayHavePredecessor, transaction.isConditional else { return }
         var puts: [(key: [UInt8], lease: LeaseChoice)] = []
         transaction.forEachStep { step in
             if case .put(let put) = step, let lease = put.lease { puts.append((put.key, lease)) }
