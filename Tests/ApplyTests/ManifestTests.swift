@@ -59,6 +59,14 @@ func failure<Value>(of body: () throws -> Value) -> String {
         ("keys:\n\ta: 1", "2: invalid YAML"),
         ("keys:\n  a: !env HOME", "2: the tag !env is not supported"),
         ("keys: &a\n  b: *a", "2: the alias *a has no complete anchor"),
+        ("removed: {roles: [r]}", "1: 'removed' needs an 'owner'"),
+        ("owner: a\nremoved: {queues: [q]}", "2: unknown field 'queues' in 'removed'"),
+        ("owner: a\nremoved: {roles: r}", "2: 'roles' must be a list"),
+        (
+            "owner: a\nremoved: {keys: [k]}\n---\nkeys: {k: v}",
+            "2: key k: it is removed here, but declared in"
+        ),
+        ("users: {u: {suspended: false}}", "1: user u: only parley user resume lifts"),
         ("# nothing\n---\n", "1: the file is empty"),
     ])
     func `bad input names its line`(text: String, expected: String) {

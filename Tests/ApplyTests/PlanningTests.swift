@@ -44,37 +44,32 @@ import Testing
     }
 
     @Test(arguments: [
-        ("{u: {roles: []}}", ["u", "a", "b"]), ("{u: {roles: [b]}}", ["b", "u", "a"]),
-        ("{u: {roles: [b]}, v: {roles: [a]}}", []),
+        // A grant moves between roles, a role between users, and a binding gets another name.
+        ("roles: {ops: {grants: []}, app: {grants: [{resource: auth, actions: [admin]}]}}", [], true),
+        ("roles: {new: {grants: []}}\nusers: {other: {roles: [new]}}", [ResourceID(.role, "app")], true),
+        ("bindings: {cd: {issuer: i, user: me, claims: {sub: s}}}", [ResourceID(.binding, "ci")], true),
+        (
+            "bindings: {a: &b {issuer: i, user_claim: sub, groups: {g: [app]}}, b: *b}", [], true
+        ),
+        ("roles: {new: {grants: []}}\nusers: {other: {roles: [new]}, third: {}}", [], false),
+        ("roles: {ops: {grants: []}}\nlimits: {me: {watches: 1}}", [], false),
+        ("owner: o", [ResourceID(.user, "other"), ResourceID(.role, "app")], false),
     ])
-    func `a role changes after users leave it, and before they join it`(users: String, order: [String]) throws
+    func `changes that can meet in one user are atomic`(text: String, pruned: [ResourceID], isAtomic: Bool)
+        throws
     {
-        let old: String =
-            "roles: {a: {grants: []}, b: {grants: []}}\nusers: {u: {roles: [a]}, v: {roles: [b]}}"
-        let role: String = "{grants: [{resource: kv, actions: [read]}]}"
-        let current: [ResourceID: Tree] = try manifest(old).declared.mapValues(\.settings)
-        let new: Manifest = try manifest("roles: {a: \(role), b: \(role)}\nusers: \(users)")
+        let model: AccessModel = AccessModel(
+            resources: try manifest(Self.cluster).declared.mapValues(\.settings), caller: .null)
+        let new: Manifest = try manifest(text)
         let changes: [Change] = new.resources.compactMap {
-            Change($0.id, from: current[$0.id], to: $0.settings)
+            Change($0.id, from: model.resources[$0.id], to: $0.settings)
         }
-        let ordered: [Change] = AccessOrder(changes, from: current, to: new)?.changes ?? []
-        #expect(ordered.map(\.id.name) == order)
+        #expect(model.needsTransaction(changes + pruned.map { Change(deleting: $0) }, of: new) == isAtomic)
     }
 
-    @Test(arguments: [false, true])
-    func `a denial is in force while the grant that it restricts is`(isReversed: Bool) throws {
-        let roles = "roles: {d: {grants: [{resource: 'kv:x', actions: [read], deny: true}]}, a: {grants: "
-        var versions = try [
-            manifest(roles + "[]}}\nusers: {u: {roles: [a]}}"),
-            manifest(roles + "[{resource: kv, actions: [read]}]}}\nusers: {u: {roles: [a, d]}}"),
-        ]
-        if isReversed { versions.reverse() }
-        let current = versions[0].declared.mapValues(\.settings)
-        let changes = versions[1].resources.compactMap {
-            Change($0.id, from: current[$0.id], to: $0.settings)
-        }
-        let ordered = AccessOrder(changes, from: current, to: versions[1])?.changes.map(\.id.name)
-        #expect(ordered == (isReversed ? ["a", "u"] : ["u", "a"]))
+    @Test func `the caller's permission can move between its roles`() {
+        let roles: String = "roles: {ops: {grants: []}, app: {grants: [{resource: auth, actions: [admin]}]}}"
+        #expect(check(roles + "\nusers: {me: {roles: [app]}}") == "")
     }
 
     @Test func `the difference has only what changes, and omitted fields are reset`() throws {
@@ -107,11 +102,20 @@ import Testing
         #expect(check("owner: o", pruning: [ResourceID(.binding, "ci")]).contains("your own access"))
     }
 
-    @Test func `a record owns only keys that were created with it`() throws {
-        let record: KeyRecord? = KeyRecord(try yaml(#"{key: r, revision: 7, version: 1, value: '["a"]'}"#))
-        #expect(record?.keys == ["a"])
-        #expect(record?.owns(.object([.init("create_revision", .integer(7))])) == true)
-        #expect(record?.owns(.object([.init("create_revision", .integer(6))])) == false)
-        #expect(KeyRecord(try yaml(#"{key: r, revision: 7, version: 2, value: '["a"]'}"#))?.keys == [])
+    @Test func `a record describes only the keys of its transaction`() throws {
+        func item(created: Int64, written: Int64) -> JSONValue {
+            .object([.init("create_revision", .integer(created)), .init("revision", .integer(written))])
+        }
+        let value: String = #"'["a", {"key": "b", "create_revision": 3}]'"#
+        let record: KeyRecord = try #require(
+            KeyRecord(try yaml("{key: r, revision: 7, version: 1, value: \(value)}")))
+        try #require(record.entries.map(\.key) == ["a", "b"])
+        let items: [JSONValue] = [
+            item(created: 7, written: 9), item(created: 3, written: 7), item(created: 3, written: 9),
+        ]
+        #expect(items.map { record.describes($0, with: record.entries[0]) } == [true, false, false])
+        #expect(items.map { record.describes($0, with: record.entries[1]) } == [false, true, true])
+        #expect(items.map(record.wasWritten) == [true, true, false])
+        #expect(KeyRecord(try yaml("{key: r, revision: 7, version: 2, value: \(value)}"))?.entries == [])
     }
 }

@@ -1,8 +1,9 @@
 """Calls every operation of a new three-node cluster, successfully and with errors. Used by openapi-responses.sh.
 
-usage: openapi_scenario.py PORT    the nodes listen on PORT and the next two ports
+usage: openapi_scenario.py PORT    the nodes listen on PORT and the next two ports, and one with a secret on the fourth
 """
 
+import os
 import re
 import sys
 import time
@@ -294,6 +295,8 @@ def users():
     for path in ("users", "users/u", "roles", "roles/r", "limits", "limits/u", "quotas", "quotas/q/", "tokens", "whoami"):
         call(f"GET /auth/{path}")
     call("GET /auth/owners")
+    call("POST /auth/txn", {"writes": [{"kind": "limits", "name": "*", "delete": True}]})
+    call("POST /auth/txn", {"writes": [{"kind": "role", "name": "r", "delete": True, "if_match": '"1"'}]}, [412])
     call(f"GET /auth/tokens/{token['id']}")
     call("GET /auth/roles/missing", status=[404])
     call("DELETE /auth/roles/r", status=[409])
@@ -313,6 +316,9 @@ def users():
     login = call("POST /auth/login", {"user": "u", "password": "a long password"})
     call("POST /auth/logout", headers={"Authorization": f"Bearer {login['token']}"})
     call.headers = administrator
+    call("POST /auth/users/u/suspend")
+    call("GET /auth/users/u")
+    call("POST /auth/users/u/resume")
     call("DELETE /auth/users/u")
     call("DELETE /auth/roles/r")
 
@@ -325,14 +331,25 @@ def identities() -> None:
         call("POST /auth/sso", issuer.sign_on("i", "c"))
         for path in ("issuers", "issuers/i", "bindings", "bindings/b", "sso"):
             call(f"GET /auth/{path}")
+        call(f"POST /auth/users/{issuer.person['email']}/relink", {"subject": "new"})
         call("DELETE /auth/bindings/b")
         call("DELETE /auth/issuers/i")
+
+
+def joining() -> None:
+    port, key = PORT + 3, {"public_key": os.environ["PUBLIC_KEY"]}
+    call.headers = {"Authorization": f"Bearer {os.environ['SECRET_ROOT_TOKEN']}"}
+    call("GET /ca?history", port=port)
+    call.headers = {"Authorization": "Bearer " + call("POST /auth/join-tokens", {}, port=port)["token"]}
+    call("POST /join/certificate", key, [404], port=port)
+    call("POST /join", {"name": "n5", "peer_url": f"https://127.0.0.1:{PORT + 4}", **key}, port=port)
+    call("POST /join/certificate", key, port=port)
 
 
 def main():
     try:
         steps = (examples, keys, locks, queues, tasks, jobs, groups_and_barriers, messages, cluster, namespaces)
-        for step in (*steps, services, users, identities):
+        for step in (*steps, services, users, identities, joining):
             step()
     finally:
         for failure in dict.fromkeys(call.failures):

@@ -6,7 +6,9 @@ import Store
 /// Reads and writes a cluster's settings. A store is a namespace, or one of its shards.
 package final class Cluster {
     /// Small enough for a page of the largest roles to stay within `InputSize`.
-    private static let pageCount: Int = 32
+    static let pageCount: Int = 32
+    /// For items of a small and fixed size.
+    static let largePageCount: Int = 1_000
     /// The creation of a namespace gets a minute.
     private static let creationPolls: Int = 600
     private static let pollMicroseconds: UInt32 = 100_000
@@ -52,10 +54,11 @@ package final class Cluster {
 
     func list(
         _ path: String, query: [(name: String, value: String?)] = [],
-        from store: String = Namespace.defaultName, tolerating tolerated: [Int] = []
+        from store: String = Namespace.defaultName, tolerating tolerated: [Int] = [],
+        pageCount: Int = Cluster.pageCount
     ) throws -> [Tree] {
         var items: [Tree] = []
-        let first: [(name: String, value: String?)] = query + [("limit", "\(Self.pageCount)")]
+        let first: [(name: String, value: String?)] = query + [("limit", "\(pageCount)")]
         var query: [(name: String, value: String?)] = first
         while let page = try get(path, query: query, from: store, tolerating: tolerated)?.body {
             items += page["items"]?.elements ?? []

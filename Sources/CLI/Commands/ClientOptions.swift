@@ -54,6 +54,9 @@ package final class ClientOptions: ParsableArguments {
 
     package init() {}
 
+    /// The value of `--ns`, without regard to the environment and the context.
+    package var explicitNamespace: String? { namespace }
+
     /// Creates a client from the options and the environment. `waiting` is added to the timeout, for requests
     /// that block on the server.
     package func client(

@@ -15,6 +15,9 @@ enum Kind: String, CaseIterable {
     /// The field of a document.
     var section: String { self == .namespace ? rawValue : rawValue + "s" }
 
+    /// The name in owner labels and transactions.
+    var word: String { self == .limit ? section : rawValue }
+
     /// Deleting a namespace or a queue would delete its data.
     var isPrunable: Bool { self != .namespace && self != .queue }
 
@@ -51,7 +54,7 @@ enum Kind: String, CaseIterable {
             ])
         case .role:
             .object(["grants": .list(.object(["resource": .text, "actions": .list(.text), "deny": .flag]))])
-        case .user: .object(["roles": .list(.text), "max_token_ttl": .text])
+        case .user: .object(["roles": .list(.text), "max_token_ttl": .text, "suspended": .flag])
         case .binding:
             .object([
                 "issuer": .text, "claims": .dictionary(.text), "ttl": .text, "user": .text,
@@ -68,7 +71,10 @@ enum Kind: String, CaseIterable {
                 "visibility_ms": .integer, "max_attempts": .integer, "dead_letter": .text,
                 "max_length": .integer, "retention_ms": .integer, "order": .text,
             ])
-        case .schedule: .object(["cron": .text, "time_zone": .text, "overlap": .text, "task": Self.task])
+        case .schedule:
+            .object([
+                "cron": .text, "time_zone": .text, "overlap": .text, "task": Self.task, "paused": .flag,
+            ])
         case .key: .text
         }
     }
@@ -79,6 +85,15 @@ enum Kind: String, CaseIterable {
             "delay_ms": .integer, "max_attempts": .integer, "timeout_ms": .integer,
             "time_limit_ms": .integer, "backoff_ms": .integer, "max_backoff_ms": .integer,
         ])
+    }
+
+    /// A state that has routes of its own, and that stays if a file omits it.
+    var toggle: (field: String, verb: String)? {
+        switch self {
+        case .schedule: ("paused", "pause")
+        case .user: ("suspended", "suspend")
+        default: nil
+        }
     }
 
     /// The values that reset omitted fields, where the API would keep the old ones.
@@ -98,11 +113,13 @@ enum Kind: String, CaseIterable {
             response["pinned"]?.text == "true"
             && response["nodes"]?.elements.count == response["replicas"]?.integer
         if !isPinned { names.removeAll { $0 == "nodes" } }
-        return Tree(.mapping(response.members.filter { names.contains($0.name) && !$0.value.isNull }))
+        let settings: Tree = Tree(
+            .mapping(response.members.filter { names.contains($0.name) && !$0.value.isNull }))
+        return response.isSuspended ? settings.setting("suspended", to: Tree(.plain("true"))) : settings
     }
 }
 
-struct ResourceID: Hashable, CustomStringConvertible {
+struct ResourceID: Hashable, Comparable, CustomStringConvertible {
     let kind: Kind
     /// The default namespace for what belongs to the cluster.
     let namespace: String
@@ -122,13 +139,20 @@ struct ResourceID: Hashable, CustomStringConvertible {
         "\(kind) \(Terminal.printable(bytes))\(namespace == Namespace.defaultName ? "" : " in \(namespace)")"
     }
 
+    /// Orders by kind, namespace and name.
+    static func < (a: ResourceID, b: ResourceID) -> Bool {
+        if a.kind != b.kind { return Kind.allCases.first { $0 == a.kind || $0 == b.kind } == a.kind }
+        return a.namespace == b.namespace
+            ? a.bytes.lexicographicallyPrecedes(b.bytes) : a.namespace < b.namespace
+    }
+
     /// Returns the request that creates the resource with these settings.
     func put(_ settings: Tree) -> ParleyRequest {
         if kind == .key { return ParleyRequest("PUT", path, body: Array((settings.text ?? "").utf8)) }
         if kind == .quota {
             return ParleyRequest("PUT", path, query: settings.members.map { ($0.name, $0.value.text) })
         }
-        var body: Tree = settings
+        var body: Tree = kind.toggle.map { settings.setting($0.field, to: nil) } ?? settings
         for (name, value) in kind.resets where body[name] == nil { body = body.setting(name, to: value) }
         return ParleyRequest("PUT", path, json: body.json)
     }

@@ -22,13 +22,17 @@ struct Document {
     private(set) var namespace: String
     private(set) var owner: String?
     private(set) var resources: [Resource] = []
+    /// The resources that the document wants deleted. They have no settings.
+    private(set) var removed: [Resource] = []
+    let namesNamespace: Bool
     let location: Location
 
     /// `namespace` applies if the document names none.
     init(_ tree: Tree, namespace: String) throws {
         self.namespace = namespace
         location = tree.location
-        let fields: [String] = ["owner"] + Kind.allCases.map(\.section)
+        namesNamespace = tree["namespace"] != nil
+        let fields: [String] = ["owner", "removed"] + Kind.allCases.map(\.section)
         for member in try tree.mapping("a document") where !fields.contains(member.name) {
             throw member.unknown(in: "the document", among: fields)
         }
@@ -44,6 +48,25 @@ struct Document {
         }
         for kind in Kind.allCases where kind != .namespace {
             for member in try tree[kind.section]?.mapping("'\(kind.section)'") ?? [] { try add(kind, member) }
+        }
+        for member in try tree["removed"]?.mapping("'removed'") ?? [] { try remove(member) }
+    }
+
+    var keys: [Resource] { resources.filter { $0.id.kind == .key } }
+    var hasKeys: Bool { (resources + removed).contains { $0.id.kind == .key } }
+
+    private mutating func remove(_ member: Tree.Member) throws {
+        let kinds: [Kind] = Kind.allCases.filter(\.isPrunable)
+        guard let kind = kinds.first(where: { $0.section == member.name }) else {
+            throw member.unknown(in: "'removed'", among: kinds.map(\.section))
+        }
+        guard owner != nil else { throw member.location.failure("'removed' needs an 'owner'") }
+        for name in try Schema.list(.text).convert(member.value, "'\(member.name)'").elements {
+            guard let text = name.text, !text.isEmpty else {
+                throw name.location.failure("the \(kind)'s name is empty")
+            }
+            let id: ResourceID = ResourceID(kind, text, in: namespace)
+            removed.append(Resource(id: id, settings: .null, location: name.location, owner: owner))
         }
     }
 
@@ -69,6 +92,9 @@ struct Document {
         let resource: Resource = Resource(id: id, settings: settings, location: member.location, owner: owner)
         if id == .administrator || kind == .key && member.name.hasPrefix(KeyRecord.prefix) {
             throw resource.failure("the name is reserved")
+        }
+        if settings["suspended"]?.text == "false" {
+            throw resource.failure("only parley user resume lifts a suspension", field: "suspended")
         }
         try ServerRules.validate(resource)
         resources.append(resource)
@@ -100,18 +126,38 @@ package struct Manifest {
 
     private(set) var documents: [Document] = []
     private(set) var declared: [ResourceID: Resource] = [:]
+    private(set) var removed: [ResourceID: Resource] = [:]
     private let namespace: String
     private var size: InputSize = InputSize()
 
     /// Reads files and directories; `-` is standard input. `namespace` is for documents that name none.
     package init(paths: [String], namespace: String?) throws {
         self.namespace = namespace ?? Namespace.defaultName
+        // Neither the order nor the spelling of the paths may matter, so each file is known by its real one.
+        var files: [String: String] = [:]
         for path in paths {
-            let files: [String] = try Self.files(below: path, depth: 0) ?? [path]
-            guard !files.isEmpty else {
+            let found: [String] = try Self.files(below: path, depth: 0) ?? [path]
+            guard !found.isEmpty else {
                 throw CommandFailure(.failure, "\(path) has no .yaml, .yml or .json files")
             }
-            for file in files { try add(try Self.read(file), file: file == "-" ? "standard input" : file) }
+            if paths.count > 1, found == [path], Self.fileType(of: path) == S_IFREG, !Self.isInput(path) {
+                throw CommandFailure(
+                    .failure, "\(path) is no .yaml, .yml or .json file: pass it alone, or its directory")
+            }
+            for file in found { files[Self.realPath(of: file)] = file }
+        }
+        for (_, file) in files.sorted(by: { $0.key < $1.key }) {
+            try add(try Self.read(file), file: file == "-" ? "standard input" : file)
+        }
+    }
+
+    /// Whether the meaning of a document depends on the namespace for those that name none.
+    package var usesFallbackNamespace: Bool {
+        documents.contains { document in
+            !document.namesNamespace
+                && (document.resources + document.removed).contains {
+                    $0.id.kind == .role || !Kind.access.contains($0.id.kind)
+                }
         }
     }
 
@@ -135,13 +181,18 @@ package struct Manifest {
                     throw resource.failure("it is a duplicate of \(first.location)")
                 }
             }
+            for resource in document.removed { removed[resource.id] = resource }
+            for resource in document.resources + document.removed {
+                guard let kept = declared[resource.id], let gone = removed[resource.id] else { continue }
+                throw gone.failure("it is removed here, but declared in \(kept.location)")
+            }
             documents.append(document)
         }
     }
 
     /// Returns the owners whose undeclared resources may be deleted.
     func ownersToPrune() throws -> Set<String> {
-        let owners: Set<String> = Set(resources.compactMap(\.owner))
+        let owners: Set<String> = Set((resources + removed.values).compactMap(\.owner))
         for document in documents {
             guard let owner = document.owner else {
                 throw document.location.failure("--prune needs an 'owner' in each document")
@@ -154,10 +205,24 @@ package struct Manifest {
         return owners
     }
 
+    private static func isInput(_ name: String) -> Bool {
+        extensions.contains { name.lowercased().hasSuffix($0) }
+    }
+
+    private static func fileType(of path: String) -> mode_t? {
+        var status: stat = stat()
+        return path != "-" && stat(path, &status) == 0 ? status.st_mode & S_IFMT : nil
+    }
+
+    private static func realPath(of path: String) -> String {
+        guard path != "-", let resolved = realpath(path, nil) else { return path }
+        defer { free(resolved) }
+        return String(cString: resolved)
+    }
+
     /// Returns nil if the path is not a directory.
     private static func files(below path: String, depth: Int) throws -> [String]? {
-        var status: stat = stat()
-        guard path != "-", stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR else { return nil }
+        guard fileType(of: path) == S_IFDIR else { return nil }
         guard depth <= maxDirectoryDepth else {
             throw CommandFailure(.failure, "\(path) is more than \(maxDirectoryDepth) directories deep")
         }
@@ -166,8 +231,7 @@ package struct Manifest {
         }
         return try names.filter { !$0.hasPrefix(".") }.flatMap { name -> [String] in
             let child: String = path.hasSuffix("/") ? path + name : "\(path)/\(name)"
-            let isInput: Bool = extensions.contains { name.lowercased().hasSuffix($0) }
-            return try files(below: child, depth: depth + 1) ?? (isInput ? [child] : [])
+            return try files(below: child, depth: depth + 1) ?? (isInput(name) ? [child] : [])
         }
     }
 

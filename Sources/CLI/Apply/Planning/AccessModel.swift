@@ -7,19 +7,40 @@ struct AccessModel {
     /// The response of `/auth/whoami`.
     let caller: Tree
 
-    /// Rejects references to what will not exist, and a change that would lock the caller out.
+    /// Whether a user could have neither its old nor its new permissions between two of the changes.
+    func needsTransaction(_ changes: [Change], of manifest: Manifest) -> Bool {
+        let relevant: [Change] = changes.filter { $0.id.kind != .limit && $0.fields != ["owner"] }
+        guard relevant.count > 1 else { return false }
+        // A person has the roles of all group bindings that match.
+        let groupBindings: Int = relevant.count { change in
+            (manifest.declared[change.id]?.settings ?? resources[change.id])?["groups"] != nil
+        }
+        // Nothing refers to a new resource yet, and a user's roles change in one write.
+        let onlyAdds: Bool = relevant.allSatisfy {
+            $0.action == .create || $0.action == .update && $0.id.kind == .user
+        }
+        return groupBindings > 1 || !onlyAdds && !relevant.allSatisfy { $0.action == .delete }
+    }
+
+    /// Rejects references to what will not exist, and changes that would lock the caller out.
     mutating func check(_ changes: [Change], of manifest: Manifest) throws {
         let login: [ResourceID] = loginResources
+        var lockout: Change?
         for change in changes {
             let resource: Resource? = manifest.declared[change.id]
             let wasAdministrator: Bool = isAdministrator
             let revokesLogin: Bool =
                 login.contains(change.id) && !keepsLogins(of: change.id, resource?.settings)
             resources[change.id] = resource?.settings
-            guard revokesLogin || wasAdministrator && !isAdministrator else { continue }
+            if revokesLogin || wasAdministrator && !isAdministrator { lockout = change }
+            if revokesLogin { break }
+            // A transaction may take the permission from one role, and give it to another.
+            if isAdministrator { lockout = nil }
+        }
+        if let id = lockout?.id {
             let reason: String = "this would remove your own access; apply it as another administrator"
-            throw resource?.failure(reason)
-                ?? CommandFailure(.failure, "cannot prune the \(change.id): \(reason)")
+            throw manifest.declared[id]?.failure(reason)
+                ?? CommandFailure(.failure, "cannot prune the \(id): \(reason)")
         }
         for resource in manifest.resources {
             for (field, target) in Self.references(of: resource.id, resource.settings)
@@ -29,7 +50,8 @@ struct AccessModel {
         }
         let deleted: Set<ResourceID> = Set(changes.filter { $0.action == .delete }.map(\.id))
         // A user that an issuer has created follows its bindings.
-        for (id, settings) in resources where id.kind != .user || !settings.isFromIssuer {
+        for (id, settings) in resources.sorted(by: { $0.key < $1.key })
+        where id.kind != .user || !settings.isFromIssuer {
             for (_, target) in Self.references(of: id, settings) where deleted.contains(target) {
                 throw CommandFailure(.failure, "cannot prune the \(target): the \(id) still needs it")
             }
@@ -82,7 +104,9 @@ struct AccessModel {
         let roles: [String] = user?["roles"]?.texts ?? []
         let grants: [Tree] = roles.flatMap { resources[ResourceID(.role, $0)]?["grants"]?.elements ?? [] }
             .filter { (grant: Tree) in Grant([], to: grant["resource"]?.text ?? "")?.covers(.auth) == true }
-        if grants.contains(where: { $0["deny"]?.text == "true" }) { return false }
+        if user?["suspended"] != nil || grants.contains(where: { $0["deny"]?.text == "true" }) {
+            return false
+        }
         return roles.contains(AccessRole.administrator)
             || grants.contains { $0["actions"]?.texts.contains(Permission.admin.word) == true }
     }
@@ -91,6 +115,7 @@ struct AccessModel {
 extension Tree {
     /// Whether a login has created the user that this response describes.
     var isFromIssuer: Bool { self["issuer"]?.isNull == false }
+    var isSuspended: Bool { self["suspended_at"]?.isNull == false }
 }
 
 extension AccessModel {

@@ -1,3 +1,4 @@
+import JSON
 import ParleyClient
 import Store
 
@@ -18,6 +19,12 @@ struct Change: Hashable {
     init(deleting id: ResourceID) {
         self.id = id
         action = .delete
+    }
+
+    /// An update that has no difference yet.
+    init(updating id: ResourceID) {
+        self.id = id
+        action = .update
     }
 
     /// Rewrites equal settings, to clear a condition that files cannot declare.
@@ -58,7 +65,7 @@ struct Change: Hashable {
         }
     }
 
-    private mutating func add(_ field: String, _ old: Tree?, _ new: Tree?) {
+    mutating func add(_ field: String, _ old: Tree?, _ new: Tree?) {
         let removed: [String] = old.map(Self.lines) ?? []
         let added: [String] = new.map(Self.lines) ?? []
         // If only the order differs, all lines are shown.
@@ -85,4 +92,38 @@ struct Step {
     let store: String
     let request: ParleyRequest
     let changes: [Change]
+}
+
+extension Step {
+    /// Combines writes of access control into one transaction.
+    init(transaction steps: [Step]) {
+        let members: [String: String] = [
+            "If-Match": "if_match", "If-None-Match": "if_none_match", "Parley-Owner": "owner",
+            "Parley-Previous-Owner": "previous_owner",
+        ]
+        var json: JSONWriter = JSONWriter()
+        json.beginObject()
+        json.name("writes")
+        json.beginArray()
+        for step in steps {
+            json.beginObject()
+            json.field("kind", step.changes[0].id.kind.word)
+            json.field("name", step.changes[0].id.name)
+            if let body = step.request.body {
+                json.name("put")
+                json.raw(body)
+            } else {
+                json.field("delete", true)
+            }
+            for header in step.request.headers {
+                if let member = members[header.name] { json.field(member, header.value) }
+            }
+            json.endObject()
+        }
+        json.endArray()
+        json.endObject()
+        self.init(
+            store: Namespace.defaultName, request: ParleyRequest("POST", "/auth/txn", json: json.take()),
+            changes: steps.flatMap(\.changes))
+    }
 }

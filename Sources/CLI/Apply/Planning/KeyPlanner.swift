@@ -17,141 +17,138 @@ struct KeyPlanner {
     }
 
     /// One operation of a transaction is left for the record.
-    private static let maxKeys: Int = Store.Transaction.maxSteps - 1
+    static let maxKeys: Int = Store.Transaction.maxSteps - 1
     private static let maxBytes: Int = HTTP.Limits().body
 
-    let cluster: Cluster
-    let manifest: Manifest
-    let layout: Layout
-    let prunedOwners: Set<String>
+    private let cluster: Cluster
+    private let manifest: Manifest
+    private let layout: Layout
+    private let ownership: Ownership
+    private(set) var steps: [Step] = []
+    private(set) var warnings: [String] = []
 
-    func steps() throws -> [Step] {
+    init(_ manifest: Manifest, _ ownership: Ownership, in layout: Layout, of cluster: Cluster) throws {
+        self.cluster = cluster
+        self.manifest = manifest
+        self.layout = layout
+        self.ownership = ownership
+        let documents: [Document] = manifest.documents.filter { $0.namespace == layout.name && $0.hasKeys }
+        guard !documents.isEmpty || !ownership.deletingOwners.isEmpty else { return }
+        for document in documents {
+            guard let owner = document.owner else { continue }
+            try requireVisible(KeyRecord.prefix(of: owner), for: "finding the owner's keys", in: document)
+        }
+        let owners: Set<String> = ownership.deletingOwners.union(documents.compactMap(\.owner))
+        let state: KeyState = try KeyState(
+            declared: documents.flatMap(\.keys).map(\.id), owners: owners, in: layout, of: cluster)
         var transactions: [String: [[Write]]] = [:]
-        var owners: Set<String> = prunedOwners
-        for document in manifest.documents where document.namespace == layout.name {
-            let keys: [Resource] = document.resources.filter { $0.id.kind == .key }
-            if !keys.isEmpty { try checkRecordsAreVisible(to: document) }
-            for (store, keys) in Dictionary(grouping: keys, by: { layout.store(of: $0.id.bytes) }) {
-                let writes: [Write] = try writes(of: keys, in: store, document)
-                guard !writes.isEmpty else { continue }
-                transactions[store, default: []].append(writes)
-                if let owner = document.owner { owners.insert(owner) }
+        for document in documents {
+            for (store, keys) in Dictionary(grouping: document.keys, by: { layout.store(of: $0.id.bytes) }) {
+                let writes: [Write] = try writes(of: keys, in: store, document, state)
+                if !writes.isEmpty { transactions[store, default: []].append(writes) }
             }
         }
-        let deletions: [String: [Write]] = Dictionary(grouping: try owners.sorted().flatMap(deletions)) {
-            layout.store(of: $0.key)
-        }
-        return try layout.stores.flatMap { store -> [Step] in
+        let deletions: [Write] = deletions(of: owners, state)
+        for store in layout.stores {
             var batches: [[Write]] = transactions[store] ?? []
-            let deleted: [Write] = deletions[store] ?? []
+            let deleted: [Write] = deletions.filter { layout.store(of: $0.key) == store }
             // An obsolete record alone is no reason to write.
-            guard !batches.isEmpty || deleted.contains(where: { $0.change != nil }) else { return [] }
+            guard !batches.isEmpty || deleted.contains(where: { $0.change != nil }) else { continue }
             for deletion in deleted {
                 if batches.last?.count ?? .max >= Store.Transaction.maxSteps { batches.append([]) }
                 batches[batches.count - 1].append(deletion)
             }
-            return try batches.map { try step($0, in: store) }
+            for batch in batches { steps.append(try step(batch, in: store)) }
         }
     }
 
-    /// Returns the declared keys that an owner outside the files has created, with that owner.
-    func foreignKeys(besides owners: Set<String>) throws -> [(id: ResourceID, owner: String)] {
-        guard manifest.resources.contains(where: { $0.id.kind == .key && $0.id.namespace == layout.name })
-        else { return [] }
-        var found: [(id: ResourceID, owner: String)] = []
-        for record in try records(below: KeyRecord.prefix) where !owners.contains(record.owner) {
-            for id in record.keys.prefix(Self.maxKeys).map({ ResourceID(.key, $0, in: layout.name) })
-            where manifest.declared[id] != nil {
-                if let item = try read(id, beside: record), record.owns(item) {
-                    found.append((id, record.owner))
-                }
-            }
-        }
-        return found
-    }
-
-    /// A listing omits what the caller may not read, which would look as if there were nothing to prune.
-    private func checkRecordsAreVisible(to document: Document) throws {
-        guard let owner = document.owner, prunedOwners.contains(owner), !layout.isNew else { return }
-        let resource: String = "kv:\(KeyRecord.prefix(of: owner))"
+    /// A listing omits what the caller may not read, which would look as if the keys had no owner.
+    private func requireVisible(_ prefix: String, for purpose: String, in document: Document) throws {
+        guard !layout.isNew else { return }
         let answer = try cluster.get(
-            "/auth/check", query: [("action", "read"), ("resource", resource)], from: layout.name,
+            "/auth/check", query: [("action", "read"), ("resource", "kv:\(prefix)")], from: layout.name,
             tolerating: [Status.unauthorized])
         guard answer?.body["allowed"]?.text == "false" else { return }
-        throw document.location.failure("permission_denied: pruning keys needs read=\(resource)*")
+        throw document.location.failure("permission_denied: \(purpose) needs read=kv:\(prefix)*")
     }
 
-    private func records(below prefix: String) throws -> [KeyRecord] {
-        guard !layout.isNew else { return [] }
-        let items: [Tree] = try cluster.list(
-            Kind.key.path, query: [("prefix", prefix)], from: layout.name, tolerating: [Status.forbidden])
-        return items.compactMap { KeyRecord($0) }
-    }
-
-    private func writes(of keys: [Resource], in store: String, _ document: Document) throws -> [Write] {
+    private func writes(of keys: [Resource], in store: String, _ document: Document, _ state: KeyState) throws
+        -> [Write]
+    {
         var writes: [Write] = []
+        var records: [String: [KeyRecord.Entry]] = [:]
         for key in keys {
             let value: [UInt8] = Array((key.settings.text ?? "").utf8)
-            let old: JSONValue? = try read(key.id)
-            let isEqual: Bool = old?.bytes("value") == value
-            guard !isEqual || old?.text("lease") != nil else { continue }
-            guard writes.count < Self.maxKeys else {
+            let old: JSONValue? = state.items[key.id]
+            guard let change = try change(of: key, to: value, state) else { continue }
+            writes.append(
+                Write(key: key.id.bytes, value: value, revision: old?.number("revision"), change: change))
+            if let owner = key.owner {
+                var entry: KeyRecord.Entry = KeyRecord.Entry(
+                    key: key.id.name, creation: old?.number("create_revision"))
+                let isAdopted: Bool = change.fields.contains("owner")
+                // Only the record of its creation vouches for a key after a later write.
+                if old == nil || isAdopted || state.claims[key.id]?[owner]?.entry.creation != nil {
+                    records[owner, default: []].append(entry)
+                }
+                entry.isReleased = true
+                for other in state.owners(of: key.id) where isAdopted {
+                    records[other, default: []].append(entry)
+                }
+            }
+            guard writes.count + max(1, records.count) <= Store.Transaction.maxSteps else {
                 throw key.failure(
                     "a document's keys change in one transaction of at most \(Self.maxKeys): "
                         + "divide them among several documents")
             }
-            let change: Change =
-                isEqual
-                ? Change(key.id, clearing: "lease")
-                : Change(key: key.id, from: old?.bytes("value"), to: key.settings)
-            writes.append(
-                Write(key: key.id.bytes, value: value, revision: old?.number("revision"), change: change))
         }
-        let created: [JSONValue] = writes.compactMap(\.change).filter { $0.action == .create }.map {
-            .string($0.id.name)
+        if writes.contains(where: { $0.change?.fields.contains("owner") == true }) {
+            try requireVisible(KeyRecord.prefix, for: "adopting keys", in: document)
         }
-        guard let owner = document.owner, !created.isEmpty else { return writes }
-        let name: [UInt8] = KeyRecord.newName(owner: owner, in: store, of: layout)
-        return writes + [Write(key: name, value: JSONValue.array(created).serialized())]
-    }
-
-    /// Returns the keys to prune, each before its record, which is deleted once it owns nothing.
-    private func deletions(of owner: String) throws -> [Write] {
-        var writes: [Write] = []
-        var seen: Set<ResourceID> = []
-        for record in try records(below: KeyRecord.prefix(of: owner)) {
-            var isNeeded: Bool = false
-            for name in record.keys.prefix(Self.maxKeys) where !name.hasPrefix(KeyRecord.prefix) {
-                let id: ResourceID = ResourceID(.key, name, in: layout.name)
-                guard let item = try read(id, beside: record), record.owns(item) else { continue }
-                if manifest.declared[id] != nil || !prunedOwners.contains(owner) {
-                    isNeeded = true
-                } else if seen.insert(id).inserted {
-                    writes.append(
-                        Write(key: id.bytes, revision: item.number("revision"), change: Change(deleting: id)))
-                }
-            }
-            if !isNeeded { writes.append(Write(key: record.name, revision: record.revision)) }
+        for (owner, entries) in records.sorted(by: { $0.key < $1.key }) {
+            let name: [UInt8] = KeyRecord.newName(owner: owner, in: store, of: layout)
+            writes.append(Write(key: name, value: JSONValue.array(entries.map(\.json)).serialized()))
         }
         return writes
     }
 
-    /// Reading a key together with a record proves that they share a shard, and so their revisions. A forged
-    /// record may also list invalid keys.
-    private func read(_ id: ResourceID, beside record: KeyRecord? = nil) throws -> JSONValue? {
-        guard !layout.isNew else { return nil }
-        let gets: [JSONValue] = [id.bytes, record?.name].compactMap { $0 }.map { (key: [UInt8]) in
-            let name: JSONValue = .string(String(decoding: key, as: UTF8.self))
-            return .object([.init("get", .object([.init("key", name)]))])
+    private func change(of key: Resource, to value: [UInt8], _ state: KeyState) throws -> Change? {
+        guard let old = state.items[key.id] else { return Change(key: key.id, from: nil, to: key.settings) }
+        var change: Change?
+        if old.bytes("value") != value {
+            change = Change(key: key.id, from: old.bytes("value"), to: key.settings)
+        } else if old.text("lease") != nil {
+            change = Change(key.id, clearing: "lease")
         }
-        var request: ParleyRequest = ParleyRequest(
-            "POST", "/txn", json: JSONValue.object([.init("then", .array(gets))]).serialized())
-        request.isIdempotent = true
-        let response: ParleyResponse? = try cluster.send(
-            request, to: layout.name,
-            tolerating: record == nil ? [] : [Status.badRequest, Status.unprocessable])
-        let item: JSONValue? = try response?.json()["results"]?[0]?["get"]
-        return item == .null ? nil : item
+        // An owner trusts only its own records, so that another's forged one cannot block it.
+        let owners: [String] = state.owners(of: key.id)
+        let current: String? = owners.first { $0 == key.owner } ?? owners.first
+        return try ownership.authorize(change, of: key, ownedBy: current)
+    }
+
+    /// Returns the keys to delete, and then the records that are left without a purpose.
+    private mutating func deletions(of owners: Set<String>, _ state: KeyState) -> [Write] {
+        var writes: [Write] = []
+        var deleted: Set<ResourceID> = []
+        for (id, item) in state.items.sorted(by: { $0.key < $1.key }) {
+            guard let owner = state.owners(of: id).first(where: { ownership.deletes(id, of: $0) }) else {
+                continue
+            }
+            let isProven: Bool = state.claims[id]?[owner]?.record.wasWritten(with: item) == true
+            guard isProven || manifest.removed[id] != nil else {
+                warnings.append("the adopted \(id) was changed by hand: to delete it, list it in 'removed'")
+                continue
+            }
+            deleted.insert(id)
+            writes.append(
+                Write(key: id.bytes, revision: item.number("revision"), change: Change(deleting: id)))
+        }
+        // The oldest go first, so that an interruption revives no entry that a later one has replaced.
+        for record in state.records.sorted(by: { $0.revision < $1.revision })
+        where owners.contains(record.owner) && !state.isNeeded(record, without: deleted) {
+            writes.append(Write(key: record.name, revision: record.revision))
+        }
+        return writes
     }
 
     private func step(_ writes: [Write], in store: String) throws -> Step {

@@ -1,4 +1,5 @@
 import CLISupport
+import HTTP
 import ParleyClient
 import Store
 
@@ -6,15 +7,18 @@ import Store
 struct Planner {
     private let cluster: Cluster
     private let manifest: Manifest
-    private let prunedOwners: Set<String>
+    private let ownership: Ownership
+    private let labels: OwnerLabels
     private var layouts: [String: Layout] = [Namespace.defaultName: Layout(Namespace.defaultName)]
     private(set) var steps: [Step] = []
+    private(set) var cascades: [ResourceID: [Cascade]] = [:]
     private(set) var warnings: [String] = []
 
-    init(_ manifest: Manifest, on cluster: Cluster, prunes: Bool) throws {
+    init(_ manifest: Manifest, _ ownership: Ownership, on cluster: Cluster) throws {
         self.cluster = cluster
         self.manifest = manifest
-        prunedOwners = prunes ? try manifest.ownersToPrune() : []
+        self.ownership = ownership
+        labels = OwnerLabels(of: cluster)
         let resources: [Resource] = manifest.resources
         for resource in resources where resource.id.kind == .namespace { try planNamespace(resource) }
         try findNamespaces()
@@ -23,7 +27,7 @@ struct Planner {
         }
         let namespaces: [Layout] = layouts.values.sorted { $0.name < $1.name }
         var skipped: Set<String> = []
-        for layout in namespaces where prunes && !layout.isNew {
+        for layout in namespaces where !ownership.deletingOwners.isEmpty && !layout.isNew {
             do {
                 try prune(layout)
             } catch let failure as CommandFailure where failure.code == .unavailable {
@@ -36,17 +40,11 @@ struct Planner {
         }
         steps.removeAll { skipped.contains($0.changes.first?.id.namespace ?? "") }
         for layout in namespaces where !skipped.contains(layout.name) {
-            let keys: KeyPlanner = KeyPlanner(
-                cluster: cluster, manifest: manifest, layout: layout, prunedOwners: prunedOwners)
-            steps += try keys.steps()
-            if !layout.isNew { try warnOfOtherOwners(in: layout, keys) }
+            let keys: KeyPlanner = try KeyPlanner(manifest, ownership, in: layout, of: cluster)
+            steps += keys.steps
+            warnings += keys.warnings
         }
-        let access: [Change] = changes.filter { Kind.access.contains($0.id.kind) }
-        if !access.isEmpty {
-            var model: AccessModel = try AccessModel(of: cluster)
-            let ordered: [Change] = order(access, from: model.resources)
-            try model.check(ordered, of: manifest)
-        }
+        try checkAccess(in: namespaces.filter { !$0.isNew && !skipped.contains($0.name) })
         try collectWarnings()
     }
 
@@ -56,22 +54,47 @@ struct Planner {
         return steps.flatMap(\.changes).filter { seen.insert($0).inserted }
     }
 
-    /// Rearranges the steps of access control among their own positions.
-    private mutating func order(_ access: [Change], from current: [ResourceID: Tree]) -> [Change] {
-        guard let ordered = AccessOrder(access, from: current, to: manifest)?.changes else {
-            warnings.append(
-                "roles change together with their users, which briefly have a mix of the old and the new "
-                    + "permissions; to avoid that, first apply only the removal of roles from users")
-            return access
+    /// Returns what a change deletes, directly or by a cascade.
+    func deletions(by change: Change) -> [ResourceID] {
+        (change.action == .delete ? [change.id] : []) + (cascades[change.id] ?? []).compactMap(\.deleted)
+    }
+
+    /// Checks the changes of access control, finds their cascades, and makes them atomic where it matters.
+    private mutating func checkAccess(in namespaces: [Layout]) throws {
+        let access: [Change] = changes.filter { Kind.access.contains($0.id.kind) }
+        guard !access.isEmpty else { return }
+        var model: AccessModel = try AccessModel(of: cluster)
+        let current: AccessModel = model
+        try model.check(access, of: manifest)
+        var finder: CascadeFinder = CascadeFinder(before: current.resources, manifest: manifest)
+        try finder.read(for: access, in: namespaces, of: cluster)
+        finder.labels = try labels.all(in: Namespace.defaultName, of: Namespace.defaultName)
+        finder.planned = Set(changes.map(\.id))
+        for change in access { cascades[change.id] = try finder.cascades(of: change) }
+        guard current.needsTransaction(access, of: manifest) else { return }
+        func isAccess(_ step: Step) -> Bool {
+            step.request.method != "POST" && Kind.access.contains(step.changes[0].id.kind)
         }
-        var positions: [Change: Int] = [:]
-        for (index, step) in steps.enumerated() {
-            if let change = step.changes.first { positions[change] = index }
+        // A login ends once no binding admits it, so bindings widen first. Issuers take their users along.
+        func rank(_ change: Change) -> Int {
+            if change.action == .create { return 0 }
+            if change.id.kind == .issuer { return 3 }
+            if change.action == .delete { return 2 }
+            return change.id.kind == .binding && !finder.keepsLogins(change) ? 1 : 0
         }
-        let sources: [Int] = ordered.compactMap { positions[$0] }
-        let planned: [Step] = steps
-        for (position, source) in zip(sources.sorted(), sources) { steps[position] = planned[source] }
-        return ordered
+        let ranked: [Int: [Step]] = Dictionary(grouping: steps.filter(isAccess)) { rank($0.changes[0]) }
+        let transaction: Step = Step(transaction: ranked.sorted { $0.key < $1.key }.flatMap(\.value))
+        let maxBytes: Int = HTTP.Limits().body
+        guard access.count <= AccessTransaction.maxWrites, transaction.request.body?.count ?? 0 <= maxBytes
+        else {
+            throw CommandFailure(
+                .failure,
+                "access control changes in one transaction of at most \(AccessTransaction.maxWrites) "
+                    + "resources and \(maxBytes >> 20) MiB: apply the files in parts")
+        }
+        let position: Int = steps.prefix { !isAccess($0) }.count
+        steps.removeAll(where: isAccess)
+        steps.insert(transaction, at: position)
     }
 
     // MARK: Namespaces
@@ -100,18 +123,21 @@ struct Planner {
         if old["nodes"]?.texts.sorted() == new["nodes"]?.texts.sorted() {
             old = old.setting("nodes", to: new["nodes"])
         }
-        guard let change = Change(id, from: old, to: new) else { return }
+        let owner: String? = try labels.owner(of: resource, in: id.namespace)
+        guard
+            let change = try ownership.authorize(Change(id, from: old, to: new), of: resource, ownedBy: owner)
+        else { return }
         if change.fields.contains(where: ["replicas", "nodes", "leader_zone"].contains) {
             try checkPlacement(of: resource)
         }
-        let members: [Tree.Member] = change.fields.map { name in
+        // An adoption alone also needs a field to write.
+        let fields: [String] = change.fields == ["owner"] ? ["max_bytes"] : change.fields
+        let members: [Tree.Member] = fields.filter { $0 != "owner" }.map { name in
             let reset: Tree? = Kind.namespace.resets.first { $0.key == name }?.value
             return Tree.Member(name: name, value: new[name] ?? reset ?? .null)
         }
-        let patch: Tree = Tree(.mapping(members))
-        try add(
-            ParleyRequest("PATCH", id.path, json: patch.json), ifMatch: current.etag, change, in: id.namespace
-        )
+        let patch: ParleyRequest = ParleyRequest("PATCH", id.path, json: Tree(.mapping(members)).json)
+        try add(patch, ifMatch: current.etag, ownedBy: owner, change, in: id.namespace)
     }
 
     private func checkPlacement(of resource: Resource) throws {
@@ -135,7 +161,7 @@ struct Planner {
 
     private mutating func findNamespaces() throws {
         // The file of a namespace may be gone, so pruning looks at all that the caller can see.
-        if !prunedOwners.isEmpty {
+        if !ownership.deletingOwners.isEmpty {
             for item in try cluster.list(.namespace, tolerating: [Status.forbidden])
             where layouts[item.name] == nil && item.value["state"]?.text != "creating" {
                 layouts[item.name] = Layout(item.name, settings: item.value)
@@ -147,14 +173,16 @@ struct Planner {
                 throw document.location.failure(
                     "there is no namespace '\(name)'; to create it, write namespace: {name: \(name)}")
             }
-            let hasKeys: Bool = manifest.resources.contains { $0.id.namespace == name && $0.id.kind == .key }
-            if settings.isNull, hasKeys,
+            let needsShards: Bool = manifest.documents.contains {
+                $0.namespace == name && ($0.hasKeys || $0.owner != nil)
+            }
+            if settings.isNull, needsShards,
                 try cluster.get(
                     "/auth/whoami", from: "\(name).1", tolerating: [Status.notFound, Status.badRequest])
                     != nil
             {
                 throw document.location.failure(
-                    "permission_denied: finding the shards of the keys needs read=cluster or admin=\(name)/*")
+                    "permission_denied: finding the shards needs read=cluster or admin=\(name)/*")
             }
             layouts[name] = Layout(name, settings: settings)
         }
@@ -179,88 +207,105 @@ struct Planner {
         for store in id.kind == .quota ? layout.stores : [layout.name] {
             let current =
                 layout.isNew ? nil : try cluster.get(id.path, from: store, tolerating: [Status.notFound])
-            let old: Tree? = current.map { id.kind.settings(in: $0.body) }
-            let repair: Change? = current?.body["unauthorized"].map { _ in
-                Change(id, clearing: "unauthorized")
-            }
-            guard let change = Change(id, from: old, to: resource.settings) ?? repair else { continue }
-            var request: ParleyRequest = id.put(resource.settings)
-            if let current {
-                if change.fields.contains("order"),
-                    ["ready", "in_flight", "delayed"].contains(where: { (current.body[$0]?.integer ?? 0) > 0 }
-                    )
-                {
-                    throw resource.failure("the order can change only while it is empty", field: "order")
+            guard let current else {
+                var request: ParleyRequest = id.put(resource.settings)
+                request.headers.append(("If-None-Match", "*"))
+                if let owner = resource.owner { request.headers.append(("Parley-Owner", owner)) }
+                if let change = difference(of: resource, from: nil) {
+                    steps.append(Step(store: store, request: request, changes: [change]))
+                    addToggle(of: resource, for: change, in: store)
                 }
-                try add(request, ifMatch: current.etag, change, in: store)
                 continue
             }
-            request.headers.append(("If-None-Match", "*"))
-            if let owner = resource.owner, id.kind.isPrunable {
-                request.headers.append(("Parley-Owner", owner))
-            }
-            steps.append(Step(store: store, request: request, changes: [change]))
+            let owner: String? = try labels.owner(
+                of: resource, in: id.kind == .queue ? layout.store(of: id.bytes) : store)
+            let wanted: Change? = difference(of: resource, from: current.body)
+            guard let change = try ownership.authorize(wanted, of: resource, ownedBy: owner) else { continue }
+            try check(change, of: resource, against: current.body)
+            try add(id.put(resource.settings), ifMatch: current.etag, ownedBy: owner, change, in: store)
+            addToggle(of: resource, for: change, in: store)
         }
     }
 
-    /// Returns the settings that have an owner, in the order in which they can be deleted.
-    private func labels(in store: String, of layout: Layout) throws -> [(id: ResourceID, owner: String)] {
-        let labels: [Tree] = try cluster.list("/auth/owners", from: store, tolerating: [Status.forbidden])
-        var found: [(id: ResourceID, owner: String)] = []
-        for kind in Kind.allCases.reversed() where kind.isPrunable {
-            for label in labels where [kind.rawValue, kind.section].contains(label["kind"]?.text) {
-                let id: ResourceID = ResourceID(kind, label["name"]?.text ?? "", in: layout.name)
-                if let owner = label["owner"]?.text, id.namespace == layout.name { found.append((id, owner)) }
-            }
+    /// Considers the state that a resource has besides its settings.
+    private mutating func check(_ change: Change, of resource: Resource, against state: Tree) throws {
+        if change.fields.contains("order"),
+            ["ready", "in_flight", "delayed"].contains(where: { (state[$0]?.integer ?? 0) > 0 })
+        {
+            throw resource.failure("the order can change only while it is empty", field: "order")
         }
-        return found
+        if state["has_client_secret"]?.text == "true",
+            let field = change.fields.first(where: ["url", "client_id"].contains)
+        {
+            throw resource.failure(
+                "its client secret is for the present \(field): change both with parley issuer set",
+                field: field)
+        }
+        if change.fields.contains("retention_ms"), let limit = resource.settings["retention_ms"]?.integer,
+            limit > 0, state["oldest_age_ms"]?.integer ?? 0 > limit
+        {
+            cascades[change.id] = [
+                Cascade(text: "expires messages that have waited longer", needsConfirmation: true)
+            ]
+        }
+    }
+
+    private func difference(of resource: Resource, from response: Tree?) -> Change? {
+        let id: ResourceID = resource.id
+        let old: Tree? = response.map { id.kind.settings(in: $0) }
+        var change: Change? = Change(id, from: old, to: resource.settings)
+        if change == nil, response?["unauthorized"] != nil { change = Change(id, clearing: "unauthorized") }
+        // The difference of a creation has all fields already.
+        guard let old, let field = id.kind.toggle?.field, let wanted = resource.settings[field],
+            wanted.text != old[field]?.text ?? "false"
+        else { return change }
+        var toggling: Change = change ?? Change(updating: id)
+        toggling.add(field, old[field], wanted)
+        return toggling
+    }
+
+    /// It follows the write of the settings, whose conditions it lacks.
+    private mutating func addToggle(of resource: Resource, for change: Change, in store: String) {
+        guard let toggle = resource.id.kind.toggle, change.fields.contains(toggle.field) else { return }
+        let isOn: Bool = resource.settings[toggle.field]?.text == "true"
+        let path: String = "\(resource.id.path)/\(isOn ? toggle.verb : "resume")"
+        steps.append(Step(store: store, request: ParleyRequest("POST", path, body: []), changes: [change]))
     }
 
     private mutating func prune(_ layout: Layout) throws {
         for store in layout.stores {
-            for (id, owner) in try labels(in: store, of: layout)
-            where prunedOwners.contains(owner) && manifest.declared[id] == nil {
-                guard let current = try cluster.get(id.path, from: store, tolerating: [Status.notFound])
-                else { continue }
-                let request: ParleyRequest = ParleyRequest(
-                    "DELETE", id.path, headers: [("Parley-Owner", owner)])
-                try add(request, ifMatch: current.etag, Change(deleting: id), in: store)
+            let owned: [ResourceID: String] = try labels.all(in: store, of: layout.name)
+            for kind in Kind.allCases.reversed() {
+                for (id, owner) in owned.filter({ $0.key.kind == kind }).sorted(by: { $0.key < $1.key })
+                where ownership.deletes(id, of: owner) {
+                    guard let current = try cluster.get(id.path, from: store, tolerating: [Status.notFound])
+                    else { continue }
+                    let request: ParleyRequest = ParleyRequest("DELETE", id.path)
+                    try add(request, ifMatch: current.etag, ownedBy: owner, Change(deleting: id), in: store)
+                }
             }
         }
     }
 
+    /// Adds a write that fails if the resource's settings or its owner have changed.
     private mutating func add(
-        _ request: ParleyRequest, ifMatch etag: String?, _ change: Change, in store: String
-    )
-        throws
-    {
+        _ request: ParleyRequest, ifMatch etag: String?, ownedBy owner: String?, _ change: Change,
+        in store: String
+    ) throws {
         guard let etag else {
             throw CommandFailure(.failure, "the \(change.id) has no ETag: finish the cluster's upgrade first")
         }
         var request: ParleyRequest = request
         request.headers.append(("If-Match", etag))
+        let newOwner: String? = manifest.declared[change.id]?.owner ?? owner
+        if let newOwner { request.headers.append(("Parley-Owner", newOwner)) }
+        if owner == nil || owner != newOwner {
+            request.headers.append(("Parley-Previous-Owner", owner ?? OwnerLabel.noOwner))
+        }
         steps.append(Step(store: store, request: request, changes: [change]))
     }
 
     // MARK: Checks
-
-    /// A file without an owner, such as an export, claims nothing.
-    private mutating func warnOfOtherOwners(in layout: Layout, _ keys: KeyPlanner) throws {
-        guard manifest.resources.contains(where: { $0.owner != nil && $0.id.namespace == layout.name }) else {
-            return
-        }
-        let owners: Set<String> = Set(manifest.documents.compactMap(\.owner))
-        let labelled: [(id: ResourceID, owner: String)] = try layout.stores.flatMap {
-            try labels(in: $0, of: layout)
-        }
-        var seen: Set<ResourceID> = []
-        for (id, owner) in try labelled + keys.foreignKeys(besides: owners) where !owners.contains(owner) {
-            guard let resource = manifest.declared[id], seen.insert(id).inserted else { continue }
-            warnings.append(
-                "\(resource.location): the \(id) belongs to '\(Terminal.printable(owner.rawBytes))', "
-                    + "whose --prune can delete it; to take it over, delete it and apply again")
-        }
-    }
 
     private mutating func collectWarnings() throws {
         var seen: Set<String> = Set(layouts.keys)
@@ -271,6 +316,15 @@ struct Planner {
             else { continue }
             warnings.append(
                 "\(grant.location): the grant is for the namespace '\(name)', which does not exist")
+        }
+        let deleted: Set<ResourceID> = Set(changes.map(\.id) + cascades.values.joined().compactMap(\.deleted))
+        for (id, resource) in manifest.removed.sorted(by: { $0.key < $1.key })
+        where !deleted.contains(id) && layouts[id.namespace]?.isNew == false {
+            let request: ParleyRequest = ParleyRequest("GET", id.path)
+            guard try cluster.send(request, to: id.namespace, tolerating: [Status.notFound]) != nil else {
+                continue
+            }
+            warnings.append(resource.failure("it stays, because it has another owner or none").message)
         }
         let created: [Change] = changes.filter { $0.action == .create && $0.id.kind.isPrunable }
         if let first = created.compactMap({ manifest.declared[$0.id] }).first(where: { $0.owner == nil }) {

@@ -55,6 +55,8 @@ package struct Authorizer: Sendable {
     /// Whether authorization considers which user owns a resource, such as a lease. False while commands are
     /// applied without ``ReplayRules/checksOwners``.
     let checksOwners: Bool
+    /// Tells the principal's user from other users that have had its name.
+    let generation: UInt64
 
     var isKnown: Bool { if case .some = permissions { true } else { false } }
 
@@ -149,7 +151,7 @@ extension Access {
     {
         Authorizer(
             principal: principal, permissions: permissions(of: principal, at: time, rules: rules),
-            checksOwners: rules.checksOwners
+            checksOwners: rules.checksOwners, generation: generation(of: principal.user)
         )
     }
 }
@@ -258,10 +260,14 @@ extension Keyspace {
         case .timers, .agree, .abandon: nil
         case .history: [RequiredPermission(.admin, .cluster)]
         case .cancel(.id(let id)):
-            authorizer.checksOwners && id.wasSent(by: authorizer.principal.user)
+            authorizer.checksOwners && id.wasSent(by: authorizer.owner)
                 ? [] : [RequiredPermission(.write, .requests)]
         case .cancel(.key(_, let principal)):
-            principal == authorizer.principal.user ? [] : [RequiredPermission(.write, .requests)]
+            principal == authorizer.owner ? [] : [RequiredPermission(.write, .requests)]
+        // A user may write its own password, but not choose its owner.
+        case .conditional(let condition, _)
+        where condition.previousOwner != nil && condition.setting.kind == .user:
+            [RequiredPermission(.admin, .auth)]
         case .conditional(_, let command): requiredPermissions(of: command, by: authorizer)
         case .announce: [RequiredPermission(.write, .participants)]
         case .act(let action):
@@ -295,9 +301,9 @@ extension OperationView {
 
 extension Operation {
     /// If the operation cancels a request by idempotency key, returns a copy that looks up the key among the
-    /// requests of the principal's user. Other operations are returned unchanged.
-    public func scoped(by principal: Principal) -> Operation {
+    /// requests of the caller's user. Other operations are returned unchanged.
+    package func scoped(by caller: ResolvedPrincipal) -> Operation {
         guard case .coordinate(.cancel(.key(let key, _))) = self else { return self }
-        return .coordinate(.cancel(.key(key, principal: principal.user)))
+        return .coordinate(.cancel(.key(key, principal: caller.authorizer.owner)))
     }
 }

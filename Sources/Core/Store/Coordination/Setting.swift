@@ -34,6 +34,8 @@ public struct SettingCondition: Sendable, Equatable {
     package var mustMatch: Bool = true
     /// The ``OwnerLabel`` that an existing resource must have, and that a new one gets.
     package var owner: String?
+    /// The label that an existing resource must have instead, and that `owner` replaces. Empty for none.
+    package var previousOwner: String?
 
     package init() {}
 }
@@ -42,7 +44,7 @@ extension SettingCondition: FieldCodable {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&setting)
         try f.hidden(&tags)
-        try f.hidden(&mustMatch)
+        try f.hidden(&mustMatch, extendedBy: &previousOwner, unless: nil)
         try f.hidden(&owner)
     }
 }
@@ -65,6 +67,7 @@ extension Keyspace {
     /// Everything that a write to a setting can change, which is more than its tag covers.
     private struct SettingState: Equatable {
         let settings: [UInt8]?
+        let owner: String?
         let accessVersion: UInt64
         let schedule: Schedule?
         let shards: [[UInt8]]
@@ -72,7 +75,7 @@ extension Keyspace {
 
     private func settingState(_ setting: Setting) -> SettingState {
         SettingState(
-            settings: encoded(setting), accessVersion: access.version,
+            settings: encoded(setting), owner: owner(of: setting), accessVersion: access.version,
             schedule: setting.kind == .schedule ? schedule(setting.name) : nil,
             shards: setting.kind == .namespace ? shards(of: setting.name).map { $0.encoded } : [])
     }
@@ -90,7 +93,7 @@ extension Keyspace {
             return [user.roles, user.passwordVersion, access.maxTokenLifetime(of: name) ?? 0]
         case .role: return access.role(name).map { [$0] }
         case .limits: return access.limits[name].map { [$0] }
-        case .issuer: return access.identities.issuers[name].map { [$0] }
+        case .issuer: return access.identities.issuers[name].map { [$0.concealingSecret] }
         case .binding: return access.identities.bindings[name].map { [$0] }
         case .quota: return quota(name).map { [$0.maxBytes] }
         case .namespace:
@@ -115,26 +118,27 @@ extension Keyspace {
         return [shard.replicaCount, pinned, shard.sharding, shard.maxBytes, shard.leaderZone]
     }
 
+    func satisfies(_ condition: SettingCondition) -> Bool {
+        let matches: Bool = tag(of: condition.setting).map { condition.tags?.contains($0) ?? true } ?? false
+        guard matches, let expected = condition.previousOwner ?? condition.owner else {
+            return matches == condition.mustMatch
+        }
+        return condition.mustMatch && expected == owner(of: condition.setting) ?? ""
+    }
+
     mutating func apply(
         _ command: CoordinationCommand, if condition: SettingCondition, id: RequestID, term: Term
     ) -> Outcome {
-        let matches: Bool = tag(of: condition.setting).map { condition.tags?.contains($0) ?? true } ?? false
-        guard matches == condition.mustMatch else { return .rejected(.preconditionFailed(current: nil)) }
-        if matches, let expected = condition.owner, expected != owner(of: condition.setting) {
-            return .rejected(.preconditionFailed(current: nil))
-        }
+        guard satisfies(condition) else { return .rejected(.preconditionFailed(current: nil)) }
         var command: CoordinationCommand = command
-        if matches, let put = command.action as? PutNamespace {
+        if condition.mustMatch, let put = command.action as? PutNamespace {
             command = .act(AnyAction(put.updating(shards(of: put.name))))
         }
         let before: SettingState = settingState(condition.setting)
         let outcome: Outcome = apply(command, id: id, term: term)
-        if outcome.isCoordination, settingState(condition.setting) == before {
-            coordination.recordUnchanged(id)
-        }
-        if !matches, let owner = condition.owner, tag(of: condition.setting) != nil {
-            setOwner(owner, of: condition.setting)
-        }
+        guard outcome.isCoordination else { return outcome }
+        label(after: condition)
+        if settingState(condition.setting) == before { coordination.recordUnchanged(id) }
         return outcome
     }
 }

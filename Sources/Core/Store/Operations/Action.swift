@@ -170,6 +170,7 @@ enum ActionTable {
         ServiceActions.all, [GrantGrace.self, RenewWaiters.self, SuspendWaiter.self],
         NamespaceActions.all,
         IdentityActions.all,
+        [AccessTransaction.self],
         RevocationActions.all,
         [IdentifyHistory.self, RecordClockStep.self, SetCacheBudget.self, FreeHistory.self],
         [

@@ -61,6 +61,7 @@ public struct AuditedRequest: Sendable {
         var kept: AuditDetails = AuditDetails()
         kept.conditionFailed = details.conditionFailed
         kept.isUnchanged = details.isUnchanged
+        kept.revision = details.revision
         return AuditedRequest(method, route, isMutating: isMutating, [], [], kept)
     }
 
@@ -72,6 +73,37 @@ public struct AuditedRequest: Sendable {
         let prefix: String.UTF8View = "/kv/".utf8
         if path.starts(with: prefix) { return PercentEncoding.decode(path.dropFirst(prefix.count)) }
         return route?.entry.pattern == "/txn" ? details.names.first : nil
+    }
+}
+
+extension AuditedRequest {
+    /// Adds what a transaction has changed.
+    package mutating func record(_ result: TransactionOutcome, of plan: WritePlan, at revision: Revision) {
+        guard case .transaction(let transaction) = plan.responseKind else { return }
+        details.record(result, of: transaction, at: revision.rawValue)
+    }
+
+    /// Whether the request changes the key if it succeeds. The path and query are parsed only here, so that
+    /// writes do not pay for it.
+    fileprivate func mayChange(_ key: [UInt8]) -> Bool {
+        guard isMutating else { return false }
+        guard let route else {
+            let consulPrefix: String.UTF8View = "/v1/kv/".utf8
+            return path.starts(with: consulPrefix) && path.dropFirst(consulPrefix.count).elementsEqual(key)
+                || details.mayChange(key)
+        }
+        if route.entry.pattern == "/kv/{key...}" {
+            let decoded: [UInt8] = PercentEncoding.decode(path[...]) ?? []
+            return ["/kv/", "/api/v1/kv/"].contains {
+                decoded.starts(with: $0.utf8) && decoded.dropFirst($0.utf8.count).elementsEqual(key)
+            }
+        }
+        if route == RouteID.deleteKeys.index, let parameters = try? Parameters(query, of: route.entry) {
+            if let prefix = parameters[.prefix] { return key.starts(with: prefix) }
+            return KeyRange(start: parameters[.start] ?? [], end: parameters[.end]).contains(key)
+        }
+        // An import whose client has left goes on with keys that are not known yet.
+        return route == RouteID.importKeys.index && details.changedKeys == nil || details.mayChange(key)
     }
 }
 
@@ -113,6 +145,16 @@ public struct AuditRecord: Sendable {
         request.details.isUnchanged || status == 404 || status == 409 || status == 412
     }
 
+    package func matches(_ query: AuditQuery) -> Bool {
+        func base(_ name: String?) -> String { Namespace.split(name ?? Namespace.defaultName).namespace }
+        guard query.user == nil || query.user == principal?.user,
+            query.namespace == nil || base(query.namespace) == base(namespace)
+        else { return false }
+        guard let key = query.key else { return true }
+        let hasFailed: Bool = 300..<500 ~= status ?? 0 || problem?.entry.applied == .no
+        return !hasFailed && !changedNothing && !isAbridged && request.mayChange(key)
+    }
+
     package mutating func abridge() {
         request = request.withoutNames
         isAbridged = true
@@ -142,6 +184,7 @@ extension Plan {
         details.setNames(items)
         if case .write(let plan) = self, case .operation(let operation) = plan.change {
             operation.collectDeletions(into: &details)
+            if case .transaction = plan.responseKind { details.namesKeys = true }
         }
         return details
     }
@@ -285,13 +328,20 @@ extension HTTPAPI {
             }
             json.endArray()
         }
+        if let count = details.changedKeys?.count, count > details.names.count {
+            json.field("key_count", count)
+        }
+        if details.changedKeys?.isPartial == true { json.field("keys_unknown", true) }
+        if details.revision > 0 { json.field("revision", details.revision) }
         if details.conditionFailed { json.field("succeeded", false) }
         if details.isUnchanged { json.field("changed", false) }
-        if !details.access.isEmpty { write(details.access, to: &json) }
+        if !details.access.isEmpty {
+            json.name("access")
+            write(details.access, to: &json)
+        }
     }
 
     private func write(_ access: [AuditedAccess], to json: inout JSONWriter) {
-        json.name("access")
         json.beginObject()
         for field in access {
             switch field {
@@ -299,6 +349,11 @@ extension HTTPAPI {
             case .list(let name, let texts): json.field(name, texts)
             case .grants(let grants): RouteEntry.write(grants, to: &json)
             case .expiry(let time): json.field("expires_at", time?.rfc3339)
+            case .writes(let writes):
+                json.name("writes")
+                json.beginArray()
+                for fields in writes { write(fields, to: &json) }
+                json.endArray()
             case .maxTokenLifetime(let limit):
                 json.field("max_token_ttl", limit > 0 ? exactDuration(limit) : nil)
             }

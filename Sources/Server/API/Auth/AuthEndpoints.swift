@@ -41,7 +41,7 @@ extension RouteEntry {
                 render: { token($0.output, $1) }
             ) { api, request throws(Problem) in
                 let body = try AuthRequestBody(request, api, ["user", "password"])
-                let user = try body.name("user", or: "root")
+                let user = try body.userName() ?? "root"
                 return (
                     try body.password().map { .plain($0) },
                     { secrets in
@@ -109,7 +109,8 @@ extension RouteEntry {
             },
             audit,
             owners,
-        ] + users + roles + tokens + rateLimits + quotas + identities
+            accessTransaction,
+        ] + users + people + roles + tokens + rateLimits + quotas + identities
 
     private static let maxTokenHours: Int64 = 87_600
 
@@ -118,13 +119,15 @@ extension RouteEntry {
     private struct ShownUser {
         let user: AccessUser
         let maxTokenLifetime: Int64?
-        /// The issuer whose login has created the user.
-        let issuer: String?
+        /// Nil for a local user.
+        let bound: BoundUser?
+        let suspendedAt: WallTime?
 
         init(_ user: AccessUser, in keyspace: Keyspace) {
             self.user = user
             maxTokenLifetime = keyspace.access.maxTokenLifetime(of: user.name)
-            issuer = keyspace.boundUser(user.name)?.issuer
+            bound = keyspace.boundUser(user.name)
+            suspendedAt = keyspace.access.suspensions[user.name]
         }
     }
 
@@ -153,8 +156,8 @@ extension RouteEntry {
             }
         ) { api, request throws(Problem) in
             let name = try api.resourceName("user", request)
-            guard Access.isValidName(name) else {
-                throw Problem(.badRequest, "a user name \(AuthRequestBody.nameRule)")
+            guard Access.isValidUserName(name) else {
+                throw Problem(.badRequest, "a user name \(Access.userNameRule)")
             }
             let body = try AuthRequestBody(
                 request, api, ["password", "password_hash", "roles", "max_token_ttl"])
@@ -192,7 +195,11 @@ extension RouteEntry {
         let user: AccessUser = shown.user
         json.field("name", user.name)
         json.names("roles", user.roles)
-        if let issuer = shown.issuer { json.field("issuer", issuer) }
+        if let bound = shown.bound {
+            json.field("issuer", bound.issuer)
+            json.field("subject", bound.subject)
+        }
+        if let time = shown.suspendedAt { json.field("suspended_at", time.rfc3339) }
         json.field("has_password", user.password != nil)
         json.field("max_token_ttl", shown.maxTokenLifetime.map(exactDuration))
         json.field("created_at", user.createdAt.rfc3339)
@@ -282,6 +289,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             let body = try AuthRequestBody(request, api, ["name", "user", "roles", "ttl", "prefix"])
             let (user, roles) = (try body.text("user"), try body.names("roles"))
+            guard user?.isComposed != false else { throw Problem.invalid("user", Access.userNameRule) }
             let (name, ttl, scope) = (
                 try body.text("name"), try body.ttl(maxHours: maxTokenHours), try body.scope()
             )
@@ -375,7 +383,9 @@ extension HTTPAPI {
             return Problem(.permissionDenied, "'\(user)' has no permission to \(permission.word) \(shown)")
                 .with("action", .text(permission.word)).with("resource", .text(shown))
         case .unknownPrincipal:
-            return Problem(.unauthenticated, "the token has expired or was revoked, or its user was deleted")
+            return Problem(
+                .unauthenticated, "the token has expired or was revoked, or its user was deleted or suspended"
+            )
         case .passwordNotAllowed:
             return Problem(
                 .permissionDenied,
@@ -397,6 +407,8 @@ extension HTTPAPI {
         case .roleInUse(let role, let user):
             return Problem(.roleInUse, "the role '\(role)' is still assigned to the user '\(user)'").with(
                 "user", .text(user))
+        case .roleInBinding(let role, let binding):
+            return Problem(.roleInUse, "the binding '\(binding)' still gives the role '\(role)' to a group")
         case .builtInRole: return Problem(.roleInUse, "the built-in role 'admin' cannot be changed")
         case .lastAdministrator: return Problem(.lastAdministrator)
         case .tooMany(let maximum):

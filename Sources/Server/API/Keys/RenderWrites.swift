@@ -164,6 +164,9 @@ extension HTTPAPI {
             if case .operation(let operation) = plan.change, let condition = operation.settingCondition {
                 return Problem(failed: condition)
             }
+            if case .operation(let operation) = plan.change, operation.action is AccessTransaction {
+                return Problem(.preconditionFailed, "a setting does not meet its condition: read them again")
+            }
             let state = current.map { "is at revision \($0)" } ?? "does not exist"
             var problem = Problem(.preconditionFailed, "key '\(shown)' \(state)\(plan.conditionText)")
             if let key { problem = problem.with("key", .bytes(key)) }

@@ -16,8 +16,10 @@ enum BodyParameters {
         "stepParticipant", "writeParticipantState", "sendMessage", "sendMessageTo", "broadcast",
         "publishEvent", "observeClock", "compareClocks", "setLinkFault", "partition", "addMember",
         "setMembers", "changeMember", "putNamespace", "changeNamespace", "restoreNamespace", "uploadBackup",
-        "recoverNamespace", "changePlacement", "putUser", "putRole", "makeToken", "login", "putLimits",
-        "bootstrap", "putIssuer", "putBinding", "loginWithJWT", "signOn",
+        "recoverNamespace", "changePlacement", "putUser", "relinkUser", "putRole", "makeToken", "login",
+        "putLimits",
+        "bootstrap", "putIssuer", "putBinding", "transactAccess", "loginWithJWT", "signOn",
+        "makeJoinToken", "joinCluster", "issueCertificate",
     ]
 
     /// Moves the parameters to the query, and rejects a body with any other content.

@@ -48,8 +48,9 @@ extension Setting.Kind {
     /// The fields of a GET that are not settings.
     private var statusFields: [String] {
         switch self {
-        case .role, .limits, .issuer, .binding: []
-        case .user: ["issuer", "has_password", "created_at"]
+        case .role, .limits, .binding: []
+        case .issuer: ["has_client_secret"]
+        case .user: ["issuer", "subject", "suspended_at", "has_password", "created_at"]
         case .quota: ["bytes"]
         case .namespace:
             [
@@ -124,6 +125,7 @@ extension RequestContext {
         let match: EntityTags? = try EntityTags.read("if-match", of: http)
         let noneMatch: EntityTags? = try EntityTags.read("if-none-match", of: http)
         let owner: String? = try owner(isAllowed: match != nil || http.fieldText("if-none-match") == "*")
+        let previousOwner: String? = try previousOwner(isAllowed: match != nil)
         guard let setting, let tags = match ?? noneMatch, case .operation(let operation) = change else {
             return change
         }
@@ -135,6 +137,7 @@ extension RequestContext {
         condition.mustMatch = match != nil
         if case .revisions(let numbers) = tags { condition.tags = numbers.map(\.rawValue) }
         condition.owner = owner
+        condition.previousOwner = previousOwner
         return .operation(operation.requiring(condition))
     }
 
@@ -146,6 +149,19 @@ extension RequestContext {
         }
         guard Access.isValidName(name) else {
             throw Problem(.badRequest, "Parley-Owner \(AuthRequestBody.nameRule)")
+        }
+        return name
+    }
+
+    /// Returns an empty name for `(none)`.
+    private func previousOwner(isAllowed: Bool) throws(Problem) -> String? {
+        guard let name = http.fieldText("parley-previous-owner") else { return nil }
+        guard isAllowed, let settingKind, OwnerLabel.kinds.contains(settingKind) else {
+            throw Problem(.badRequest, "Parley-Previous-Owner needs If-Match, and a setting with owners")
+        }
+        if name == OwnerLabel.noOwner { return "" }
+        guard Access.isValidName(name) else {
+            throw Problem(.badRequest, "Parley-Previous-Owner must be a name, or \(OwnerLabel.noOwner)")
         }
         return name
     }

@@ -81,6 +81,11 @@ public struct WritePlan: Sendable {
 
     /// Returns the plan to use instead while some members cannot decode this plan's action.
     public func fallback(in keyspace: Keyspace) -> WritePlan? {
+        if case .operation(let operation) = change, let older = keyspace.withoutUnsupportedLabels(operation) {
+            var plan: WritePlan = self
+            plan.change = .operation(older)
+            return plan
+        }
         guard case .operation(let operation) = change, let action = operation.action,
             let older = keyspace.fallback(for: action)
         else { return nil }

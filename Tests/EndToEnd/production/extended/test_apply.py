@@ -42,7 +42,7 @@ class Operator:
         )
         self.admin.put(f"/auth/users/{name}", {"roles": [name]})
 
-    def start(self, *arguments: str) -> subprocess.Popen[str]:
+    def start(self, *arguments: str, **more: str) -> subprocess.Popen[str]:
         variables = {
             "PARLEY_AUTH_TOKEN": self.token,
             "PARLEY_CA": f"{self.cluster.certificates}/ca.crt",
@@ -51,7 +51,8 @@ class Operator:
         }
         return subprocess.Popen(
             [self.cluster.binary, *arguments],
-            env=programs.environment() | variables,
+            env=programs.environment() | variables | more,
+            stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
@@ -77,9 +78,9 @@ class Operator:
         return True
 
     def writes_nothing(self, action: Callable[[], object]) -> bool:
-        def audited() -> list[bytes]:
+        def audited() -> list[object]:
             clients = [self.cluster.client(node, ADMIN) for node in self.cluster.nodes]
-            return [line for client in clients for line in client.get("/audit").body.splitlines()]
+            return [item for client in clients for item in client.get("/audit?here").json()["items"]]
 
         before = audited()
         action()
@@ -135,13 +136,14 @@ def test_export_reproduces_the_settings(operator: Operator) -> None:
         assert operator.apply(content) == NO_CHANGES
     assert operator.writes_nothing(lambda: operator.apply(documents, "--prune"))
 
-    operator.apply({"owner": "all", "keys": {"all": "v"}}, "--prune")
+    operator.apply({"owner": "all", "keys": {"all": "v"}}, "--prune", "--yes")
     operator.admin.delete(f"/ns/{SHARDED}/queues/all")
     operator.cluster.delete_namespace("all")
     assert operator.export() == empty
     operator.apply(exported)
     assert operator.export() == exported
-    assert operator.apply([document | {"keys": {}} for document in documents]) == NO_CHANGES
+    unowned = [{name: each for name, each in document.items() if name not in ("owner", "keys")} for document in documents]
+    assert operator.apply(unowned) == NO_CHANGES
     assert "- max_bytes" in operator.apply({"namespace": {"name": "all"}})
     assert "max_bytes" not in operator.admin.get("/ns/all").json()
     operator.cluster.delete_namespace("all")
@@ -163,7 +165,7 @@ def test_killed_apply_is_repeated_and_forgets_nothing(operator: Operator) -> Non
         remaining.add(summary)
     assert summary == NO_CHANGES
     assert len(remaining) >= 3
-    output = operator.apply({"owner": "killed", "queues": {"killed": {}}}, "--prune")
+    output = operator.apply({"owner": "killed", "queues": {"killed": {}}}, "--prune", "--yes")
     assert deleted(output) == {each for each in created if not each.startswith(("namespace", "queue"))}
     assert operator.admin.get(f"/ns/{SHARDED}/kv?prefix=.apply:killed:").json()["items"] == []
     assert not any(operator.exists(f"/ns/{SHARDED}.{shard}/auth/quotas/killed/") for shard in range(SHARDS))
@@ -179,16 +181,19 @@ def test_prunes_only_what_its_owner_created(operator: Operator) -> None:
     by_hand = {"/auth/roles": {"grants": []}, "/schedules": SCHEDULE, "/kv": b"mine"}
     for path, body in by_hand.items():
         admin.put(f"{path}/before", body)
-    operator.apply(declare("one", "before", "again", "gone", "kept"))
+    operator.apply(declare("one", "again", "gone", "kept"))
     operator.apply(declare("two", "other"))
     for path, body in by_hand.items():
         admin.delete(f"{path}/again")
         admin.put(f"{path}/again", body)
         admin.put(f"{path}/gone", body)
     admin.put("/kv/.apply:one:forged", json.dumps(["before", "other", "again", "", "k" * 70_000]).encode())
+    claim = {"key": "before", "create_revision": admin.get("/kv?prefix=before").json()["items"][0]["create_revision"]}
     admin.put("/kv/.apply:one:garbage", b"\xff")
     assert operator.apply(declare("one", "kept")) == NO_CHANGES
-    assert deleted(operator.apply(declare("one", "kept"), "--prune")) == {"role gone", "schedule gone", "key gone"}
+    admin.put("/kv/.apply:one:claim", json.dumps([claim]).encode())
+    output = operator.apply(declare("one", "kept"), "--prune", "--yes")
+    assert deleted(output) == {"role gone", "schedule gone", "key gone"}
     for path in by_hand:
         assert [
             name for name in ("before", "again", "gone", "kept", "other") if not operator.exists(f"{path}/{name}")
@@ -232,7 +237,7 @@ def test_permissions(operator: Operator) -> None:
     assert "128 to delete" in operator.apply(base, "--prune", "--dry-run", "--exit-code", code=4)
     assert "needs write=schedules:s" in operator.apply(base, "--prune", code=1)
     operator.act_as("team")
-    operator.apply(base, "--prune")
+    operator.apply(base, "--prune", "--yes")
     assert operator.admin.get("/ns/team/kv").json()["items"] == []
     assert operator.exists("/auth/roles/not-theirs")
     operator.cluster.delete_namespace("team")
@@ -273,9 +278,174 @@ def test_lease_and_unauthorized_schedule_are_drift(operator: Operator) -> None:
     operator.admin.put("/kv/leased?ttl=1h", b"v")
     assert "0 to create, 2 to update" in operator.apply(document)
     assert operator.apply(document) == NO_CHANGES
-    assert operator.apply(document | {"owner": "other"}).count("belongs to 'repair'") == 2
+    assert "belongs to 'repair'" in operator.apply(document | {"owner": "other"}, code=4)
 
 
 @pytest.mark.parametrize("placement", [{"replicas": 7}, {"nodes": ["n99"]}, {"leader_zone": "absent"}])
 def test_impossible_placement_names_its_line(operator: Operator, placement: Document) -> None:
     assert "settings.yaml:4" in operator.apply({"namespace": {"name": "nowhere"} | placement}, "--dry-run", code=1)
+
+
+def sections(name: str) -> list[Document]:
+    return [
+        {"roles": {name: ROLE}},
+        {"users": {name: {}}},
+        {"queues": {name: {"max_length": 5}}},
+        {"schedules": {name: SCHEDULE}},
+        {"keys": {name: "v"}},
+        {"namespace": SHARDED, "keys": {name: "v"}},
+        {"namespace": SHARDED, "queues": {name: {}}},
+        {"namespace": SHARDED, "quotas": {name: {"max_bytes": 99}}},
+        {"namespace": {"name": name, "max_bytes": "64MiB"}},
+    ]
+
+
+def test_taking_over_is_explicit(operator: Operator) -> None:
+    def as_owner(owner: str, documents: list[Document]) -> list[Document]:
+        return [{"owner": owner} | document for document in documents]
+
+    documents = sections("shared")
+    operator.apply(documents)
+    assert "has no owner" in operator.apply(as_owner("shop", documents), code=4)
+    assert operator.apply(as_owner("shop", documents), "--adopt").count("+ owner: shop") == len(documents)
+    assert operator.apply(as_owner("shop", documents)) == NO_CHANGES
+    for document in documents:
+        assert "belongs to 'shop'" in operator.apply(as_owner("hr", [document]), code=4)
+    for unowned in ({"namespace": {"name": "shared"}}, {"keys": {"shared": "w"}}, {"roles": {"shared": {"grants": []}}}):
+        assert "belongs to 'shop'" in operator.apply(unowned, code=4)
+
+    assert operator.apply(as_owner("hr", documents), "--adopt").count("- owner: shop") == len(documents)
+    assert "0 to delete" in operator.apply({"owner": "shop", "keys": {"shop": "v"}}, "--prune")
+    assert "belongs to 'hr'" in operator.apply({"owner": "shop", "keys": {"shared": "v"}}, code=4)
+    operator.apply({"owner": "hr", "keys": {"shared": "w"}})
+    rest = {"owner": "hr", "queues": {"shared": {"max_length": 5}}}
+    assert "6 to delete" in operator.apply(rest, "--prune", "--dry-run", "--exit-code", code=4)
+    operator.apply(rest, "--prune", "--yes")
+    assert not any(operator.exists(path) for path in ("/auth/users/shared", "/kv/shared", f"/ns/{SHARDED}/kv/shared"))
+    operator.cluster.delete_namespace("shared")
+
+
+@pytest.mark.parametrize("section", ["roles", "keys"])
+def test_only_one_of_racing_applies_owns(operator: Operator, tmp_path: Path, section: str) -> None:
+    name = f"raced-{section}"
+    files = [tmp_path / f"{owner}.json" for owner in "abcd"]
+    for file in files:
+        file.write_text(json.dumps({"owner": file.stem, section: {name: ROLE if section == "roles" else "v"}}))
+    for options in ((), ("--adopt",)):
+        processes = [operator.start("apply", "-f", str(file), *options) for file in files]
+        for process in processes:
+            process.communicate(timeout=2 * TIMEOUT_SECONDS)
+        codes = sorted(process.returncode for process in processes)
+        assert set(codes) <= {0, 4}
+        assert options or codes == [0, 4, 4, 4]
+        checks = [operator.start("apply", "-f", str(file), "--dry-run") for file in files]
+        assert [check.communicate()[0] for check in checks].count(NO_CHANGES) == 1
+
+
+def test_accidents_delete_nothing(operator: Operator, tmp_path: Path) -> None:
+    directory = tmp_path / "teams"
+    directory.mkdir()
+    base, team = directory / "base.yaml", directory / "team.yaml"
+    base.write_text("owner: git\nkeys: {git/base: v}\n")
+    text = "owner: git\nnamespace: {name: git}\nusers: {git: {}}\nkeys:\n  first: v\n  second: v\n"
+    team.write_text(text)
+
+    def apply(*paths: Path, code: int = 0, **variables: str) -> str:
+        return finish(operator.start("apply", "--prune", "-f", *map(str, paths), **variables), code)
+
+    apply(directory)
+    token = operator.admin.post("/auth/tokens", {"user": "git"}).json()["id"]
+    assert apply(team, directory / ".." / "teams", base) == NO_CHANGES
+    assert apply(directory, PARLEY_NS="git").endswith(NO_CHANGES)
+    assert "- user git\n    ! revokes 1 token" in apply(base, code=2)
+    for damaged in (text.removesuffix("  second: v\n"), text.replace("name: git", "name: gti")):
+        team.write_text(damaged)
+        assert "nothing was changed" in apply(directory, code=2)
+    backup = team.rename(directory / "team.yml.bak")
+    assert "nothing was changed" in apply(directory, code=2)
+    assert "pass it alone" in apply(base, backup, code=1)
+    assert all(operator.exists(path) for path in (f"/auth/tokens/{token}", "/ns/git/kv/first", "/ns/git/kv/second"))
+    assert not operator.exists("/ns/gti")
+
+    team.write_text("owner: git\nnamespace: git\nremoved: {users: [git], keys: [first]}\n")
+    assert "the key second in git" in apply(directory, code=2)
+    assert deleted(finish(operator.start("apply", "-f", str(team)))) == {"user git", "key first in git"}
+    assert operator.exists("/ns/git/kv/second")
+    operator.cluster.delete_namespace("git")
+
+
+def test_issuer_url_shows_and_confirms_its_cascade(operator: Operator) -> None:
+    with Issuer() as issuer:
+        settings = {"url": issuer.url, "audience": "parley", "keys": issuer.public_pem()}
+        binding = {"issuer": "moved", "user_claim": "sub", "groups": {"g": ["moved"]}}
+        document = {"owner": "moved", "roles": {"moved": ROLE}, "bindings": {"moved": binding}}
+        operator.apply(document | {"issuers": {"moved": settings}})
+        operator.cluster.client(user=None).post("/auth/jwt", {"jwt": issuer.token(sub="bea", groups=["g"])})
+        document["issuers"] = {"moved": settings | {"url": issuer.url + "/"}}
+    operator.admin.put("/auth/limits/bea", {"watches": 1})
+    output = operator.apply(document, code=2)
+    assert "! deletes the user bea\n    ! deletes the limit bea\n" in output
+    assert "1 to update, 2 to delete" in output
+    operator.admin.post("/auth/users/bea/suspend")
+    assert "the suspended user bea" in operator.apply(document, "--yes", code=1)
+    operator.admin.post("/auth/users/bea/resume")
+    operator.apply(document, "--yes")
+    assert not operator.exists("/auth/users/bea")
+
+
+def test_grants_and_denials_move_without_a_gap(operator: Operator) -> None:
+    grant = {"resource": "kv:moving/*", "actions": ["read"]}
+    denial = {"resource": "kv:moving/secret", "actions": ["read"], "deny": True}
+
+    def version(granting: str, denying: str) -> Document:
+        roles = {granting: {"grants": [grant]}, denying: {"grants": [denial]}}
+        users = {"mover": {"roles": ["left", "right"]}, "follower": {"roles": [granting]}}
+        return {"owner": "moving", "roles": roles, "users": users}
+
+    operator.apply(version("left", "right"))
+    headers = {}
+    for user in ("mover", "follower"):
+        token = operator.admin.post("/auth/tokens", {"user": user}).json()["token"]
+        headers[user] = {"Authorization": f"Bearer {token}"}
+    client = operator.cluster.client(user=None)
+
+    def allows(user: str, key: str) -> bool:
+        path = f"/auth/check?action=read&resource=kv:moving/{key}"
+        return json.loads(client.stream("GET", path, headers=headers[user]).read())["allowed"]
+
+    seen = set()
+    for roles in (("right", "left"), ("left", "right")):
+        process = operator.start_apply(version(*roles))
+        while process.poll() is None:
+            seen.add((allows("mover", "open"), allows("follower", "open"), allows("mover", "secret")))
+        assert "3 to update" in finish(process)
+    assert seen == {(True, True, False)}
+    logs = [operator.cluster.client(node, ADMIN).get("/audit").body for node in operator.cluster.nodes]
+    assert any(b'"writes":[{"method":"PUT","kind":"role","name":"right"' in log for log in logs)
+
+
+def test_pauses_suspensions_and_secrets(operator: Operator) -> None:
+    admin = operator.admin
+    with Issuer() as issuer:
+        settings = {"url": issuer.url, "audience": "parley", "client_id": "c"}
+        document = {"schedules": {"held": SCHEDULE}, "users": {"held": {}}, "issuers": {"held": settings}}
+        operator.apply(document)
+        admin.post("/schedules/held/pause")
+        admin.post("/auth/users/held/suspend")
+        admin.put("/auth/issuers/held", settings | {"client_secret": "not-for-export"})
+        assert operator.apply(document) == NO_CHANGES
+        operator.apply({"users": {"held": {"max_token_ttl": "1h"}}, "issuers": {"held": settings | {"scopes": ["x"]}}})
+        assert "suspended_at" in admin.get("/auth/users/held").json()
+        assert admin.get("/auth/issuers/held").json()["has_client_secret"]
+        assert "its client secret" in operator.apply({"issuers": {"held": settings | {"client_id": None}}}, code=1)
+
+        exported = operator.export()
+        assert "not-for-export" not in exported
+        admin.delete("/schedules/held")
+        admin.delete("/auth/users/held")
+        operator.apply(exported)
+        assert admin.get("/schedules/held").json()["paused"]
+        assert "suspended_at" in admin.get("/auth/users/held").json()
+        operator.apply({"schedules": {"held": SCHEDULE | {"paused": False}}})
+        assert "paused" not in admin.get("/schedules/held").json()
+        admin.delete("/auth/issuers/held")

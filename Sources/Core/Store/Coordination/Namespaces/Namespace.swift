@@ -168,7 +168,7 @@ package struct NamespaceChange: ActionResult, FieldCodable {
     package static let code = ActionCode(121)
     /// The affected catalogue entries, in shard order.
     package var shards: [Namespace] = [], isNew = false
-    /// The grants that name a namespace that was just deleted, or created again.
+    /// Below level 6, the grants that name a namespace that was just deleted, or created again.
     package var remainingGrants: [RemainingGrant] = []
     package init() {}
 
@@ -217,8 +217,12 @@ extension Keyspace {
 
     /// Removes a namespace and all of its shards from the catalogue, and remembers that its name was used.
     package mutating func removeNamespace(_ name: String) {
+        for each in [name] + shards(of: name).map(\.name) {
+            coordination.remove(OwnerLabel.row(.namespace, each))
+        }
         for shard in shards(of: name) { remove(shard) }
         removeRestoreJob(of: name)
-        coordination.set(RowKey(.deletedNamespace, name))
+        suspendGrants(on: name)
+        if !hasForgottenNamespaces { coordination.set(RowKey(.deletedNamespace, name)) }
     }
 }

@@ -324,6 +324,7 @@ extension Coordination {
         let count = queue.count
         discardBatch(of: &queue)
         remove(RowKey(.queue, queue.name))
+        remove(OwnerLabel.row(.queue, queue.name))
         notifications.append(.changed(RowKey(.queue, queue.name)))
         sweepIDs(ofQueue: queue.number)
         return count

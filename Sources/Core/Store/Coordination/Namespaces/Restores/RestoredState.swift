@@ -34,14 +34,17 @@ extension Keyspace {
     /// their password hashes exposed to the namespace's administrators.
     package mutating func becomeRestoredNamespace() {
         beginNewHistory()
-        for name in access.users.keys { removeUser(name) }
+        for name in access.users.keys { dropUser(name) }
+        for name in access.removedUsers.keys { setRemoval(nil, of: name) }
         for name in access.roles.keys { removeRole(name) }
         for token in access.tokens.values { removeToken(token.id) }
         for name in access.limits.keys { removeLimits(of: name) }
         removeIssuers()
         recordAccessChange(isEnabled: false)
         for kind in Self.clusterRows { _ = coordination.removeAll(RowKey(kind)) }
-        for kind: Setting.Kind in [.issuer, .binding] { _ = coordination.removeAll(OwnerLabel.row(kind)) }
+        for kind: Setting.Kind in [.issuer, .binding, .namespace] {
+            _ = coordination.removeAll(OwnerLabel.row(kind))
+        }
     }
 
     /// Drops the old versions of keys, which a restore does not need.
