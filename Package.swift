@@ -122,7 +122,7 @@ let package = Package(
         .systemLibrary(
             name: "COpenSSL", path: "Sources/Server/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"])]),
-        target("Server/TLS", ["Primitives", "Text", "Platform", "COpenSSL"]),
+        target("Server/TLS", ["Primitives", "Text", "Platform", "COpenSSL", "Cryptography"]),
         target("Server/Cryptography", ["Primitives", "Text", "COpenSSL"]),
         .systemLibrary(
             name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
@@ -267,7 +267,7 @@ let package = Package(
             [
                 "Primitives", "Text", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport",
                 "Bench",
-                "EtcdMigration", "Cryptography", "HTTP", arguments,
+                "EtcdMigration", "Cryptography", "HTTP", "Curl", "TLS", arguments,
             ],
             common + unoptimized),
         .systemLibrary(

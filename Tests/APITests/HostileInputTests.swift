@@ -45,7 +45,7 @@ import Testing
                 }
             case .response(let response): #expect(response.status != 500)
             case .importLines, .local, .transfer, .message, .messages, .messageRecord, .broadcast, .events,
-                .transitions, .audit, .fault, .secret, .restore, .deferred:
+                .transitions, .audit, .fault, .secret, .join, .restore, .deferred:
                 break
             }
         }

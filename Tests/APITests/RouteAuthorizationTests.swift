@@ -30,11 +30,12 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
     static let open = [
         "specifications", "specification", "livez", "livezCheck", "readyz", "readyzCheck", "startupz",
         "startupzCheck", "health", "metrics", "root", "help", "helpTopic", "problems", "problem", "openAPI",
-        "version", "bootstrap", "loginWithJWT", "listSignOns", "signOn", "pageRedirect", "page", "pageFile",
+        "version", "getAuthorities", "joinCluster", "issueCertificate", "bootstrap", "loginWithJWT",
+        "listSignOns", "signOn", "pageRedirect", "page", "pageFile",
         "alerts", "dashboard",
     ]
 
-    @Test func `only probes, static content, bootstrap and issuers' logins allow anonymous access`() {
+    @Test func `only probes, static content, bootstrap, joining and issuers allow anonymous access`() {
         #expect(RouteEntry.all.filter { $0.authorization == .anonymous }.map(\.name) == Self.open)
     }
 
@@ -85,6 +86,18 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         throws
     {
         #expect(try needs(method, target) == [permission])
+    }
+
+    @Test(arguments: [
+        ("/messages/a?from=b", "x"), ("/messages/a?from=b&delivery=logged", "x"),
+        ("/messages", #"{"to":"a","from":"b","body":"x"}"#),
+        ("/messages?from=node:b", #"{"to":"*","body":"x"}"#),
+        ("/messages", #"[{"to":"a","body":"x"},{"to":"a","from":"b","body":"x"}]"#),
+        ("/broadcast?abstraction=atomic&from=b", "x"), ("/broadcast?abstraction=reliable&from=b", "x"),
+    ])
+    func `a sender's name needs acquire on that participant`(_ target: String, _ body: String) throws {
+        let needed = try needs(.post, target, body: body)?.filter { $0.permission == .acquire }
+        #expect(needed == [RequiredPermission(.acquire, .participants, "b")])
     }
 
     @Test func `a message needs permission on its recipients, and a step on its participant too`() throws {

@@ -104,4 +104,13 @@ check "a client is not renewed as a node" reports 1 alice.crt certs "$certs" --r
 check "another authority's certificate is skipped" reports 0 "skipped $certs/n3.crt" certs "$certs" --renew
 same "all nodes are renewed" "n1.crt n2.crt" "$(changed)"
 same "with their hosts" "$(names "$WORK/old/n1.crt")" "$(names "$certs/n1.crt")"
+(
+    cd "$certs"
+    printf '[ca]\ndatabase=index.txt\ncertificate=ca.crt\nprivate_key=ca.key\ndefault_md=sha256\n' >ca.cnf && touch index.txt
+    openssl ca -config ca.cnf -name ca -revoke n2.crt && openssl ca -config ca.cnf -name ca -gencrl -crldays 1 >>ca.crt
+) 2>/dev/null
+rm -r "$WORK/old" && cp -r "$certs" "$WORK/old"
+check "a revoked node is not renewed by name" reports 1 "revokes $certs/n2.crt" certs "$certs" --renew --node n2
+check "and is skipped among all" reports 0 "n2.crt: ca.crt revokes it" certs "$certs" --renew
+same "which renews the others" n1.crt "$(changed)"
 check "a mistyped name is pointed out" reports 0 "alcie.crt is new" certs "$certs" --renew --client alcie

@@ -7,5 +7,12 @@ start_all --enable-faults
 wait_ready
 supports_every_operation() { get "$(url 1)/cluster" | jq -e '.level >= 4 and .level_waits_for == null' >/dev/null; }
 check "the cluster has agreed on its format level" within 30 supports_every_operation
+# Only a cluster with a secret issues certificates. This one also accepts plain HTTP.
+"$PARLEY_BIN" secret >"$WORK/secret"
+NODES=4 start 4 --secret-file "$WORK/secret" --allow-insecure
+"$PARLEY_BIN" login --secret-file "$WORK/secret" --endpoints "127.0.0.1:$((PORT + 3))" >/dev/null
+SECRET_ROOT_TOKEN=$("$PARLEY_BIN" token create --ttl 1h)
+PUBLIC_KEY=$(openssl ecparam -name prime256v1 -genkey | openssl pkey -pubout)
+export SECRET_ROOT_TOKEN PUBLIC_KEY
 check "every response matches the document" \
     "$venv/bin/python" -B "$(dirname "$0")/openapi_scenario.py" "$PORT"

@@ -40,7 +40,9 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Admission": (["Primitives", "Store", "Cryptography", "Reservations"], ["Synchronization"]),
         "Diagnostics": (["Primitives", "JSON"], []),
         "Workers": (["Primitives", "Platform"], ["Synchronization"]),
-        "TLS": (["Primitives", "Text", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
+        "TLS": (
+            ["Primitives", "Text", "Platform", "COpenSSL", "Cryptography"], ["Glibc", "Synchronization"]
+        ),
     ],
     [
         "WAL": (["Primitives", "Consensus", "CMemory"], []),
@@ -83,7 +85,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
             [
                 "Primitives", "Text", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport",
                 "Bench",
-                "EtcdMigration", "Cryptography", "HTTP", "ArgumentParser",
+                "EtcdMigration", "Cryptography", "HTTP", "Curl", "TLS", "ArgumentParser",
             ],
             ["Glibc", "Synchronization"]
         )
@@ -298,7 +300,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     ],
     "RootRuntime": [
         "Curl": ["IssuerClient.swift"],
-        "Synchronization": ["ReadmissionRequester.swift", "PasswordJob.swift"],
+        "Synchronization": ["ReadmissionRequester.swift", "CertificateRenewer.swift", "PasswordJob.swift"],
     ],
     "APIPorts": ["Synchronization": ["EtcdLogins.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],

@@ -8,7 +8,7 @@ package struct ContextSelection {
     private static let borrowedVariable: String = "PARLEY_CONTEXT_TOKEN"
     private static let localCommands: [[String]] = [
         ["serve"], ["dev"], ["certs"], ["restore"], ["recover"], ["context"], ["guardian"], ["simulate"],
-        ["explore"], ["backup", "verify"],
+        ["explore"], ["backup", "verify"], ["secret"],
     ]
 
     private let arguments: [String]
@@ -27,6 +27,11 @@ package struct ContextSelection {
         guard !arguments.isEmpty, !Self.localCommands.contains(where: { arguments.starts(with: $0) }) else {
             return [:]
         }
+        // These commands choose their context themselves, because they may create it.
+        let savesContext: Bool =
+            arguments[0] == "login" && options["secret-file"] ?? options["ca-fingerprint"] != nil
+            || arguments[0] == "ca" && arguments.contains("--save")
+        guard !savesContext else { return protectingBorrowedToken }
         let named: String? = options["context"] ?? environment[Self.variable]
         // The current context's token must not go to other endpoints.
         guard named != nil || options["endpoints"] == nil && environment["PARLEY_ENDPOINTS"] == nil,
@@ -53,6 +58,11 @@ package struct ContextSelection {
         context.settings[.tokenFile] = hasOwnToken ? nil : try tokenFile(of: context)
         changes.updateValue(context.settings[.tokenFile], forKey: Self.borrowedVariable)
         if arguments.first == "logout", !hasOwnToken { changes[Self.loginVariable] = context.loginFile }
+        if context.hasCertificateLogin, !hasOwnToken, !managesToken {
+            (context.settings[.clientCert], context.settings[.clientKey]) = (
+                context.certificateFile, context.certificateFile
+            )
+        }
         for setting in ClientContext.Setting.allCases
         where named != nil || environment[setting.variable] == nil {
             changes.updateValue(
@@ -71,7 +81,10 @@ package struct ContextSelection {
     private func tokenFile(of context: ClientContext) throws(CommandFailure) -> String? {
         if arguments.starts(with: ["auth", "bootstrap"]) { return context.bootstrapFile }
         if arguments.first == "login" { return context.loginFile }
-        guard arguments.first != "logout" || context.tokenFile == context.loginFile else {
+        guard
+            arguments.first != "logout" || context.tokenFile == context.loginFile
+                || context.hasCertificateLogin
+        else {
             throw CommandFailure(.failure, "the context '\(context.name)' has no login")
         }
         return context.tokenFile

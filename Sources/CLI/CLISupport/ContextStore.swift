@@ -25,9 +25,27 @@ package struct ClientContext {
     package var loginFile: String { directory + "/login.token" }
     var bootstrapFile: String { directory + "/bootstrap.token" }
     var settingsFile: String { directory + "/context.json" }
+    /// The certificate and key of a login with the cluster's secret.
+    package var certificateFile: String { Self.certificateFile(beside: loginFile) }
+    package var authoritiesFile: String { directory + "/ca.crt" }
+
+    package static func certificateFile(beside loginFile: String) -> String {
+        String(loginFile.dropLast("token".count)) + "pem"
+    }
+
+    var hasCertificateLogin: Bool { exists(certificateFile) && !exists(loginFile) }
+
+    package func write(_ pem: [UInt8], to path: String) throws(CommandFailure) {
+        try withSystemErrors("cannot write \(path)") { () throws(SystemError) in
+            try Files.createDirectory(directory)
+            try PrivateFile.write(String(decoding: pem, as: UTF8.self), to: path)
+        }
+    }
 
     package var tokenFile: String? {
-        exists(loginFile) ? loginFile : settings[.tokenFile] ?? (exists(bootstrapFile) ? bootstrapFile : nil)
+        guard !hasCertificateLogin else { return nil }
+        return exists(loginFile)
+            ? loginFile : settings[.tokenFile] ?? (exists(bootstrapFile) ? bootstrapFile : nil)
     }
 }
 

@@ -2,7 +2,7 @@
 /// scripts pass the same options to many commands.
 struct UnusedOptions {
     private static let clusterCommands: Set<String> = [
-        "user", "role", "token", "login", "logout", "limit", "doctor", "placement", "gossip", "clock",
+        "ca", "user", "role", "token", "login", "logout", "limit", "doctor", "placement", "gossip", "clock",
         "fault", "top", "spec", "audit", "recover", "auth enable", "auth disable", "auth bootstrap",
         "members check-stop", "ns list", "ns show", "ns create", "ns set", "ns delete", "issuer", "binding",
     ]
@@ -38,7 +38,8 @@ struct UnusedOptions {
     var warnings: [String] {
         var reasons: [String: String] = [:]
         let hasGrants: Bool = !given.isDisjoint(with: ["allow", "deny", "prefix"])
-        if !Self.clusterCommands.isDisjoint(with: [command, path]), !hasGrants {
+        let namesKey: Bool = command == "audit" && given.contains("key")
+        if !Self.clusterCommands.isDisjoint(with: [command, path]), !hasGrants, !namesKey {
             reasons["ns"] = "has no effect: this command applies to the whole cluster"
         }
         if Self.lockRunners.contains(path) || path == "task wait", !given.contains("wait") {

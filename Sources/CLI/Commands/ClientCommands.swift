@@ -34,6 +34,7 @@ package func clientCommands(namespaces: any ParsableCommand.Type) -> [CommandGro
         CommandGroup(
             name: "Access control",
             subcommands: [
+                SecretSubcommand.self, AuthoritySubcommand.self,
                 ContextSubcommand.self, LoginSubcommand.self, LogoutSubcommand.self, AuthSubcommand.self,
                 UserSubcommand.self,
                 RoleSubcommand.self, TokenSubcommand.self, IssuerSubcommand.self, BindingSubcommand.self,

@@ -7,7 +7,7 @@ package import Primitives
 import Store
 import Synchronization
 
-/// Asks a running cluster to add this node and fills its data directory: the client side of `--join`.
+/// Asks a running cluster to add this node and, unless the node has a join token, fills its data directory.
 public typealias JoinHandler =
     @Sendable (_ urls: [String], _ replacing: String?, _ reusesURL: Bool) throws -> Void
 
@@ -35,6 +35,7 @@ package final class Discovery: Sendable {
     private let onlyRejoins: Bool
     private let report: @Sendable (NodeLogEvent) -> Void
     private let callers = Mutex<[(seed: Seed, calledAt: Instant)]>([])
+    private let lastUnprovenCall: Mutex<Instant?> = Mutex(nil)
 
     package init(
         _ configuration: NodeConfiguration, _ keyring: PeerKeyring, admit: @escaping JoinHandler,
@@ -62,23 +63,47 @@ package final class Discovery: Sendable {
         }
     }
 
+    /// Records that a sender has treated this node as a member, and could not prove to be a peer. It may be a
+    /// stranger, or the cluster of a node that lost its disk, so the node neither follows it nor bootstraps.
+    package func recordUnprovenCaller() {
+        if configuration.rootPassword != nil { lastUnprovenCall.withLock { $0 = Clock.now() } }
+    }
+
+    private var hasUnprovenCaller: Bool {
+        lastUnprovenCall.withLock { $0 }.map { Clock.now() - $0 < Self.callerLifetime } == true
+    }
+
     /// Blocks until the node can open its data directory.
     package func prepareDirectory() throws {
-        var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
-        let start = Clock.now()
+        var probe = PeerProbe(configuration, keyring, seeds: self.planner.seeds, process: process)
+        var (start, planner, isAdded): (Instant, StartPlanner, Bool) = (Clock.now(), self.planner, false)
         // Before bootstrapping alone, wait for heartbeats from a leader, in case this node is an existing
         // member that has lost its disk.
         if planner.bootstrapsAlone { CurrentThread.sleep(for: min(configuration.heartbeat * 5, .seconds(2))) }
+        if planner.bootstrapsAlone, recentCallers.isEmpty, let risk = planner.bootstrapRisk {
+            throw StartError.usage(risk)
+        }
         var nextWarning = start + .seconds(3)
         while true {
             var failure: String
             switch planner.plan(callers: recentCallers, probe: { probe.view(at: $0) }) {
+            case .asConfigured where planner.bootstrapsAlone && hasUnprovenCaller:
+                failure =
+                    "a cluster seems to count this node as a member, but without data the node can't verify "
+                    + "that: start it with --join and the URL of another member"
             case .asConfigured:
                 if !configuration.isListed { report(.warning(Self.bootstrapWarning)) }
                 return
             case .join where onlyRejoins:
                 failure = "this host is no longer a member; start it with --join and --as host"
-            case .join(let urls, let replaced, let reusesURL): return try admit(urls, replaced, reusesURL)
+            case .join where isAdded: failure = "the cluster does not list this node as a member"
+            case .join(let urls, let replaced, let reusesURL):
+                try admit(urls, replaced, reusesURL)
+                guard configuration.joinsWithToken else { return }
+                var member: NodeConfiguration = configuration
+                member.replaces = nil
+                (start, planner, isAdded) = (Clock.now(), try StartPlanner(member), true)
+                continue
             case .wait(let reason): failure = reason
             case .rejoin(let id, let url):
                 do throws(StartError) {

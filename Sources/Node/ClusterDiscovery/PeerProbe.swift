@@ -14,7 +14,7 @@ package struct PeerProbe: ~Copyable {
     private static let rejection = "requires https, or rejects this node's cluster key or certificate"
     private static let noDelivery =
         "requires authentication, and does not reach this node at its member URL: start this node at "
-        + "that URL, or with an administrator's token in PARLEY_AUTH_TOKEN"
+        + "that URL, or with --token-file and a token from parley token create --join --replace"
 
     private var client: HTTPClient
     private var secrets: SecretClient

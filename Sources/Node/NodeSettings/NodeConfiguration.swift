@@ -21,6 +21,10 @@ public struct NodeConfiguration: Sendable {
     public var joinURLs: [String] = []
     /// Returns the `Authorization` header for the join request, if there is a token.
     public var joinAuthorization: @Sendable () -> String? = { nil }
+    /// Whether the node may only be added, and then copies the data as a member that has lost its disk does.
+    public var joinsWithToken: Bool = false
+    /// Renews the certificate of a host without the secret, through these voters. It blocks.
+    public var renewCertificate: (@Sendable ([String]) -> Void)?
     /// The member that this node replaces when it joins.
     public var replaces: String?
     /// Whether this node's URL in `members` is a guess, because it listens on all interfaces.
@@ -42,8 +46,8 @@ public struct NodeConfiguration: Sendable {
     package var rootPassword: Redacted?
     /// The TLS files; nil to serve only plain HTTP.
     public var tls: TLSFiles?
-    /// Whether to also serve plain HTTP and callers without a certificate or the cluster key, while a cluster
-    /// migrates to TLS or keys.
+    /// Whether to also serve callers that lack a protection: other machines while authentication is off,
+    /// plain HTTP, and callers without a certificate or the cluster key.
     public var allowsInsecure = false
     /// The interval between a leader's heartbeats.
     public var heartbeat = Instant.TimeAmount.milliseconds(100)
@@ -69,12 +73,13 @@ public struct NodeConfiguration: Sendable {
     package var etcdOptions: EtcdOptions = EtcdOptions()
     /// The port that serves DNS, if there is one.
     public var dnsPort: DNSPort?
-    /// The accepted `Host` values; empty to accept all.
+    /// The accepted `Host` names besides the node's own. If there are none, authentication allows any.
     public var allowHosts: [String] = []
     /// The origins that may send cross-origin requests.
     public var corsOrigins: [String] = []
     /// The files with the bearer tokens for the discovery of issuers, by URL.
     public var issuerTokenFiles: [String: String] = [:]
+    package var issuerProxy: IssuerProxy?
     /// The networks to which health checks may connect.
     public var checkNetworks = CheckNetworks()
     /// A PEM file with the authorities that health checks trust besides the system's.

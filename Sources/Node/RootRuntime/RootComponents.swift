@@ -41,7 +41,8 @@ package final class RootComponents: EnvironmentAccess {
             services: services, network: network, resources: resources, locator: locator, scheduler: scheduler
         )
         let hosted: HostedReplica = replica.hostedReplica
-        let auth: AuthComponents = AuthComponents(services: services, replica: hosted, process: process)
+        let auth: AuthComponents = AuthComponents(
+            services: services, network: network, replica: hosted, process: process)
         let messaging: MessagingComponents = MessagingComponents(
             services: services, network: network, replica: hosted, operations: replica.operations)
         let diagnostics: DiagnosticsComponents = DiagnosticsComponents(
@@ -63,7 +64,7 @@ package final class RootComponents: EnvironmentAccess {
         stateObserver = RootStateObserver(services: services, messaging: messaging)
         peerRouter = RootPeerRouter(
             services: services, http: process.http, diagnostics: diagnostics, faultEndpoint: faultEndpoint,
-            discovery: discovery)
+            auditEndpoint: auth.auditEndpoint, discovery: discovery)
         inputRouter = NodeInputRouter(services: services, discovery: discovery, peers: process.peers)
 
         // In each phase, these hooks run after those of the replica. Diagnostics take their samples after the
@@ -72,8 +73,9 @@ package final class RootComponents: EnvironmentAccess {
             diagnostics.endpoint, collector, gossip, AuditPublisher(services: services), services.rateLimits,
             auth.largeBodies, messaging.receiver, MemberBootstrapper(services: services), peerAuth,
             messaging.snapshotRecorder, discovery, shutdown, InboxNotifier(services: services),
-            auth.logins.requests, auth.logins.discovery,
+            auth.auditEndpoint, auth.logins.requests, auth.logins.discovery,
             diagnostics.metrics, readmission, SecretRotator(services: services),
+            CertificateRenewer(services: services),
             AuthBootstrapper(services: services, passwords: passwords), AccessPublisher(services: services),
         ]
         for component in components { component.register(with: scheduler) }
@@ -108,7 +110,9 @@ package final class RootComponents: EnvironmentAccess {
 
     /// Serves a request that names no other namespace than `default`.
     package func route(_ request: Request, on handle: RequestHandle) {
-        if process.shared.gate.requiresClientCertificate { updateGate() }
+        if process.shared.gate.requiresClientCertificate || process.shared.gate.policy.isConfined {
+            updateGate()
+        }
         replica.requestRouter.route(request, on: handle)
     }
 

@@ -7,6 +7,7 @@ final class RootRequestRouter: RequestDelegate {
     private let responder: Responder
     private let writes: WriteHandler
     private let issuer: CredentialIssuer
+    private let joinEndpoint: JoinEndpoint
     private let auditEndpoint: AuditEndpoint
     private let largeBodies: LargeBodyScreen
     private let messageSender: MessageSender
@@ -22,6 +23,8 @@ final class RootRequestRouter: RequestDelegate {
         responder = replica.services.responder
         writes = replica.hostedReplica.writes
         issuer = auth.issuer
+        joinEndpoint = JoinEndpoint(
+            services: replica.services, issuer: auth.issuer, writes: replica.hostedReplica.writes)
         auditEndpoint = auth.auditEndpoint
         largeBodies = auth.largeBodies
         messageSender = messaging.messageSender
@@ -43,6 +46,7 @@ final class RootRequestRouter: RequestDelegate {
         case .broadcast(let plan): messageSender.broadcast(plan, on: handle)
         case .fault(let plan): faultEndpoint.serve(plan, on: handle)
         case .secret(let plan): issuer.issue(plan, on: handle)
+        case .join(let plan): joinEndpoint.serve(plan, on: handle)
         case .restore(let plan): queries.restore(plan, handle)
         default: fatalError("the replica serves its other requests itself")
         }

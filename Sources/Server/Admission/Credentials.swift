@@ -26,6 +26,16 @@ package enum TokenFormat {
 
     package static func text(id: String, secret: String) -> String { "parley-\(id)-\(secret)" }
 
+    /// What follows a join token's secret: `.join`, and a dot with the digits of the CA's fingerprint.
+    package static func joinSuffix(authority: String?) -> String {
+        ".join" + (authority?.split(separator: ":").last.map { ".\($0)" } ?? "")
+    }
+
+    /// Returns a join token's secret without that suffix.
+    package static func joinSecret(_ text: Redacted) -> [UInt8] {
+        Array(text.bytes.prefix { $0 != UInt8(ascii: ".") })
+    }
+
     private static let prefix = Array("parley-".utf8)
 
     /// Parses a bearer token. It works on bytes because it runs for every request, and splitting a `String`

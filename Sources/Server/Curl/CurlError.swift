@@ -59,6 +59,9 @@ public struct CurlError: Error, Sendable, Hashable, CustomStringConvertible {
         CurlError(CURLE_OPERATION_TIMEDOUT, reached: reached)
     }
 
+    /// Whether the server's certificate was rejected.
+    package var isCertificateProblem: Bool { code == CURLE_PEER_FAILED_VERIFICATION.rawValue }
+
     /// The error message.
     public var description: String { reason }
 

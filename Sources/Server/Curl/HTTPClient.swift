@@ -88,6 +88,19 @@ public struct HTTPClient: ~Copyable {
         easy.set(CURLOPT_CAPATH, UnsafeRawPointer?.none)
     }
 
+    /// Verifies no server. Only for a request without credentials, whose response the caller verifies.
+    package func acceptAnyServer() {
+        easy.set(CURLOPT_SSL_VERIFYPEER, 0)
+        easy.set(CURLOPT_SSL_VERIFYHOST, 0)
+    }
+
+    /// Connects through an HTTP proxy, except to these hosts, domains and networks.
+    package func useProxy(_ url: String, except hosts: [String]) {
+        easy.set(CURLOPT_PROXY, url)
+        // Even an empty list replaces the environment's.
+        easy.set(CURLOPT_NOPROXY, hosts.joined(separator: ","))
+    }
+
     /// Sends a request and waits for the whole response.
     public mutating func perform(_ request: CurlRequest) throws(CurlError) -> CurlResponse {
         try run(request, consume: nil)
@@ -215,6 +228,8 @@ private struct TransferState {
     /// Whether libcurl may resend the request.
     var mayResend = true
     var blockedResend = false
+    /// The bytes sent before the first attempt, which are a proxy's CONNECT.
+    var tunnelBytes: Int?
     var tls: TLSHookState?
     var consume: Consumer?
     var handle: UnsafeMutableRawPointer?
@@ -233,6 +248,7 @@ private struct TransferState {
         hasTooManyHeaders = false
         isCancelled = false
         blockedResend = false
+        tunnelBytes = nil
         tls?.failure = nil
         self.consume = consume
         self.handle = handle
@@ -295,7 +311,9 @@ private let allowRequest: curl_prereq_callback = { context, _, _, _, _ in
     guard !state.pointee.mayResend, let handle = state.pointee.handle else { return parley_curl_go_on() }
     var sent = 0
     _ = parley_curl_get_long(handle, CURLINFO_REQUEST_SIZE, &sent)
-    guard sent > 0 else { return parley_curl_go_on() }
+    let tunnelBytes: Int = state.pointee.tunnelBytes ?? sent
+    state.pointee.tunnelBytes = tunnelBytes
+    guard sent > tunnelBytes else { return parley_curl_go_on() }
     state.pointee.blockedResend = true
     return parley_curl_abort()
 }

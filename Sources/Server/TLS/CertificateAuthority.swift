@@ -31,9 +31,7 @@ public struct CertificateAuthority {
     public init(named name: String, days: Int) throws(TLSError) {
         let key = try PrivateKey()
         let certificate = try Certificate(for: key, [("CN", name)], days: days)
-        try certificate.add(NID_basic_constraints, "critical,CA:TRUE", issuer: certificate)
-        try certificate.add(NID_key_usage, "critical,keyCertSign,cRLSign", issuer: certificate)
-        try certificate.add(NID_subject_key_identifier, "hash", issuer: certificate)
+        try certificate.addAuthorityUsage()
         try certificate.sign(by: certificate, key)
         keyPair = KeyPair(certificate: try certificate.pem(), key: try key.pem())
         (self.certificate, self.key) = (certificate, key)
@@ -61,16 +59,10 @@ public struct CertificateAuthority {
             case .client(let name): [("CN", name)]
             }
         let issued = try Certificate(for: key, names, days: days)
-        try issued.add(NID_basic_constraints, "critical,CA:FALSE", issuer: certificate)
-        try issued.add(NID_key_usage, "critical,digitalSignature", issuer: certificate)
         switch subject {
-        case .node(_, let hosts):
-            try issued.add(NID_ext_key_usage, "serverAuth,clientAuth", issuer: certificate)
-            let names = hosts.map { (Self.isAddress($0) ? "IP:" : "DNS:") + $0 }
-            try issued.add(NID_subject_alt_name, names.joined(separator: ","), issuer: certificate)
-        case .client: try issued.add(NID_ext_key_usage, "clientAuth", issuer: certificate)
+        case .node(_, let hosts): try issued.addUsage(hosts: hosts, issuer: certificate)
+        case .client: try issued.addUsage(hosts: nil, issuer: certificate)
         }
-        try issued.add(NID_authority_key_identifier, "keyid", issuer: certificate)
         if issued.notAfter > expiry,
             X509_set1_notAfter(issued.pointer, X509_get0_notAfter(certificate.pointer)) != 1
         {
@@ -98,6 +90,13 @@ public struct CertificateAuthority {
         return .node(name: name, hosts: hosts)
     }
 
+    /// Returns whether a revocation list in the authority's own file lists a certificate.
+    public func hasRevoked(_ pem: [UInt8], source: String) throws(TLSError) -> Bool {
+        let issued: Certificate = try PEM(pem, source: source).certificates()[0]
+        return try PEM(keyPair.certificate, source: "the authority's certificate").revocationLists()
+            .contains { $0.lists(issued) }
+    }
+
     /// Returns whether a string is valid as a host name or IP address in a certificate.
     public static func isHost(_ text: String) -> Bool {
         if isAddress(text) { return true }
@@ -110,7 +109,7 @@ public struct CertificateAuthority {
             }
     }
 
-    private static func isAddress(_ text: String) -> Bool {
+    fileprivate static func isAddress(_ text: String) -> Bool {
         guard let address = a2i_IPADDRESS(text) else {
             ERR_clear_error()
             return false
@@ -121,24 +120,23 @@ public struct CertificateAuthority {
 }
 
 extension PrivateKey {
-    fileprivate convenience init() throws(TLSError) {
+    convenience init() throws(TLSError) {
         guard let pointer = parley_new_private_key() else { throw TLSError("cannot generate a key") }
         self.init(owning: pointer)
     }
 
-    fileprivate func pem() throws(TLSError) -> [UInt8] {
+    func pem() throws(TLSError) -> [UInt8] {
         try captureOutput { PEM_write_bio_PrivateKey($0, pointer, nil, nil, 0, nil, nil) }
     }
 }
 
 extension Certificate {
     /// Creates an unsigned version 3 certificate for a key, with a random serial number.
-    fileprivate convenience init(for key: PrivateKey, _ names: [(kind: String, value: String)], days: Int)
+    convenience init(for key: PrivateKey, _ names: [(kind: String, value: String)], days: Int)
         throws(TLSError)
     {
         guard let pointer = X509_new() else { throw TLSError("cannot create a certificate") }
         self.init(owning: pointer)
-        let number = UInt64.random(in: 1...UInt64(Int64.max))
         let subject = X509_get_subject_name(pointer)
         for name in names {
             let value = Array(name.value.utf8)
@@ -147,17 +145,32 @@ extension Certificate {
                     subject, name.kind, MBSTRING_UTF8, value, Int32(value.count), -1, 0) == 1
             else { throw TLSError("\"\(name.value)\" is not a valid name for a certificate") }
         }
-        // Backdate the certificate by an hour to allow for clock skew.
         let succeeded =
             X509_set_version(pointer, 2) == 1
-            && ASN1_INTEGER_set_uint64(X509_get_serialNumber(pointer), number) == 1
-            && X509_gmtime_adj(X509_getm_notBefore(pointer), -3_600) != nil
+            && markAsIssuedNow()
             && X509_time_adj_ex(X509_getm_notAfter(pointer), Int32(clamping: days), 0, nil) != nil
             && X509_set_pubkey(pointer, key.pointer) == 1
         guard succeeded else { throw TLSError("cannot create a certificate") }
     }
 
-    fileprivate func add(_ kind: Int32, _ value: String, issuer: Certificate) throws(TLSError) {
+    func addAuthorityUsage() throws(TLSError) {
+        try add(NID_basic_constraints, "critical,CA:TRUE", issuer: self)
+        try add(NID_key_usage, "critical,keyCertSign,cRLSign", issuer: self)
+        try add(NID_subject_key_identifier, "hash", issuer: self)
+    }
+
+    /// Adds the extensions of a node that has these hosts, or with nil those of a user.
+    func addUsage(hosts: [String]?, issuer: Certificate) throws(TLSError) {
+        try add(NID_basic_constraints, "critical,CA:FALSE", issuer: issuer)
+        try add(NID_key_usage, "critical,digitalSignature", issuer: issuer)
+        try add(NID_ext_key_usage, hosts == nil ? "clientAuth" : "serverAuth,clientAuth", issuer: issuer)
+        if let names = hosts?.map({ (CertificateAuthority.isAddress($0) ? "IP:" : "DNS:") + $0 }) {
+            try add(NID_subject_alt_name, names.joined(separator: ","), issuer: issuer)
+        }
+        try add(NID_authority_key_identifier, "keyid", issuer: issuer)
+    }
+
+    func add(_ kind: Int32, _ value: String, issuer: Certificate) throws(TLSError) {
         var context = X509V3_CTX()
         X509V3_set_ctx(&context, issuer.pointer, pointer, nil, nil, 0)
         guard let part = X509V3_EXT_conf_nid(nil, &context, kind, value) else {
@@ -167,7 +180,7 @@ extension Certificate {
         guard X509_add_ext(pointer, part, -1) == 1 else { throw TLSError("cannot create a certificate") }
     }
 
-    fileprivate func sign(by issuer: Certificate, _ key: PrivateKey) throws(TLSError) {
+    func sign(by issuer: Certificate, _ key: PrivateKey) throws(TLSError) {
         // Ed25519 and Ed448 keys sign without a separate digest algorithm.
         let isEdDSA = [EVP_PKEY_ED25519, EVP_PKEY_ED448].contains(EVP_PKEY_get_base_id(key.pointer))
         guard X509_set_issuer_name(pointer, X509_get_subject_name(issuer.pointer)) == 1,
@@ -175,13 +188,13 @@ extension Certificate {
         else { throw TLSError("cannot sign a certificate") }
     }
 
-    fileprivate func pem() throws(TLSError) -> [UInt8] {
+    func pem() throws(TLSError) -> [UInt8] {
         try captureOutput { PEM_write_bio_X509($0, pointer) }
     }
 }
 
 /// Returns the bytes that `write` writes to a memory BIO.
-private func captureOutput(_ write: (OpaquePointer) -> Int32) throws(TLSError) -> [UInt8] {
+func captureOutput(_ write: (OpaquePointer) -> Int32) throws(TLSError) -> [UInt8] {
     guard let file = BIO_new(BIO_s_mem()), write(file) == 1 else {
         throw TLSError("cannot write a certificate")
     }

@@ -67,7 +67,10 @@ struct PEM {
     func publicKey() throws(TLSError) -> PrivateKey {
         let keys: [PrivateKey] = try decode(
             { $0 == "PUBLIC KEY" }, { d2i_PUBKEY(nil, $0, $1) }, PrivateKey.init(owning:))
-        guard let key = keys.first, EVP_PKEY_parameters_eq(key.pointer, try PrivateKey().pointer) == 1 else {
+        var curve: [CChar] = Array(repeating: 0, count: 64)
+        guard let key = keys.first, EVP_PKEY_get_group_name(key.pointer, &curve, 64, nil) == 1,
+            OBJ_sn2nid(curve) == NID_X9_62_prime256v1
+        else {
             ERR_clear_error()
             throw error("it contains no public key on the curve P-256")
         }

@@ -35,7 +35,8 @@ import Testing
         let routing: [Parameter] = [.timeout, .redirect, .forward]
         return [
             "bootstrap": routing, "login": routing, "logout": routing, "putUser": routing,
-            "makeToken": routing,
+            "makeToken": routing, "makeJoinToken": [.redirect, .forward],
+            "joinCluster": [.redirect, .forward],
             "publishEvent": [.timeout], "page": [.ns],
             // It is compared with the member's lease as it is.
             "getAssignment": [.lease],

@@ -72,6 +72,7 @@ struct ContextSubcommand: ParsableCommand {
                 "The token to use without a login. It is never overwritten.", valueName: "file"))
         var tokenFile: String?
         @OptionGroup var encryption: TLSOptions
+        @Option(help: Fingerprint.help) var caFingerprint: Fingerprint?
 
         func save() throws(CommandFailure) {
             var context: ClientContext =
@@ -92,6 +93,11 @@ struct ContextSubcommand: ParsableCommand {
                 throw .usage("a new context needs --endpoints")
             }
             _ = try Environment { _ in nil }.endpoints(urls, namespace: context.settings[.ns])
+            if let caFingerprint {
+                guard encryption.ca == nil else { throw .usage("use either --ca or --ca-fingerprint") }
+                try context.fetchAuthorities(
+                    pinned: [caFingerprint.text], within: try Environment.process.requestTimeout(nil))
+            }
             try store.save(context)
             Terminal.line(
                 try store.currentName() == name

@@ -12,7 +12,7 @@ import Primitives
 struct LoginSubcommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "login",
-        abstract: "Log in with a password, a browser or a JWT, and get a token.",
+        abstract: "Log in with a password, a browser, a JWT or the cluster's secret.",
         discussion: """
               parley login alice --token-file ~/.parley-token
               export PARLEY_AUTH_TOKEN=$(parley login alice)
@@ -22,10 +22,16 @@ struct LoginSubcommand: ParsableCommand {
 
             Instead of a user, give --sso to log in with a browser ($BROWSER or xdg-open), or \
             --identity-file to log in with a JWT.
+
+            With --secret-file, which logs in as root, or with --ca-fingerprint, the command first saves the \
+            endpoints and the cluster's CA in a context, and makes that the current one.
             """)
     @Argument(help: "The user.") var user: String?
     @Option(help: ArgumentHelp("The token's lifetime. (default: 12h)", valueName: "time"))
     var ttl: DurationArgument?
+    @Option(help: ArgumentHelp("Log in as root, with the cluster's secret in this file.", valueName: "file"))
+    var secretFile: String?
+    @Option(help: Fingerprint.help) var caFingerprint: Fingerprint?
     @OptionGroup(title: "Single sign-on") var sso: SingleSignOn
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -33,14 +39,32 @@ struct LoginSubcommand: ParsableCommand {
         guard [user != nil, sso.isRequested, connection.identityFile != nil].count(where: { $0 }) <= 1 else {
             throw ValidationError("give only one of a user, --sso and --identity-file")
         }
-        guard user != nil || ttl == nil else {
+        let others: [String?] = [user, connection.identityFile, connection.tokenFile, caFingerprint?.text]
+        guard secretFile == nil || others.allSatisfy({ $0 == nil }) && !sso.isRequested else {
+            throw ValidationError(
+                "--secret-file logs in as root, and saves the login in a context: omit the user, --sso, "
+                    + "--identity-file, --token-file and --ca-fingerprint")
+        }
+        guard connection.encryption.ca == nil || secretFile == nil && caFingerprint == nil else {
+            throw ValidationError("--ca can't be combined with --secret-file or --ca-fingerprint")
+        }
+        guard user != nil || secretFile != nil || ttl == nil else {
             throw ValidationError("--ttl needs a user: the binding sets the lifetime of other logins")
         }
     }
 
     func run() throws {
+        if let secretFile { return try logIn(withSecretIn: secretFile) }
+        guard let caFingerprint else {
+            return try logIn(savingTo: connection.tokenFile ?? Environment.process["PARLEY_TOKEN_FILE"])
+        }
+        let context: ClientContext = try prepareContext(pinned: [caFingerprint.text])
+        try logIn(savingTo: connection.tokenFile ?? context.loginFile)
+        try select(context)
+    }
+
+    private func logIn(savingTo file: String?) throws {
         let environment = Environment.process
-        let file = connection.tokenFile ?? environment["PARLEY_TOKEN_FILE"]
         // Logging in needs no credential, and the token file may not exist yet.
         var client = try connection.client(environment.withoutCredentials, tokenFile: nil)
         if let user { return try saveToken(passwordLogin(as: user, &client), file, connection) }
@@ -91,8 +115,13 @@ struct LogoutSubcommand: ParsableCommand {
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
-        var client = try connection.client()
         let loginFile: String? = Environment.process[ContextSelection.loginVariable]
+        if let loginFile {
+            // A login with the secret can't be revoked, and must not come back when a later one ends.
+            let certificate: String = ClientContext.certificateFile(beside: loginFile)
+            if unlink(cString(certificate)) == 0, access(cString(loginFile), F_OK) != 0 { return }
+        }
+        var client = try connection.client()
         do throws(ClientError) {
             _ = try client.sendChecked(ParleyRequest("POST", "/auth/logout", body: []))
         } catch {
@@ -162,7 +191,8 @@ struct AuthSubcommand: ParsableCommand {
     struct Disable: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "disable",
-            abstract: "Disable authentication, except for managing users and permissions.")
+            abstract: "Disable authentication, except for managing users and permissions.",
+            discussion: "A node without --allow-insecure then serves only its own machine.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try setAuthEnabled(false, connection) }
     }

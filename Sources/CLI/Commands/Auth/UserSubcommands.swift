@@ -13,10 +13,14 @@ struct UserSubcommand: ParsableCommand {
               parley user set alice --role reader --role deployer --password
               parley user set ci --role deployer        # authenticates only by token
               parley user set ci --max-token-ttl 720h
+              parley user suspend alice
               parley user list
               parley user remove alice
             """,
-        subcommands: [List.self, Show.self, Change.self, GrantRole.self, RevokeRole.self, Remove.self],
+        subcommands: [
+            List.self, Show.self, Change.self, GrantRole.self, RevokeRole.self, Suspend.self, Resume.self,
+            Relink.self, Remove.self,
+        ],
         defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
@@ -173,6 +177,7 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
         discussion: """
               parley token create --name backup --ttl 720h
               parley token create --user ci --prefix kv:app/ > ci-token
+              parley token create --join > join-token
               parley token revoke 5d0c2a91b7e46f38
             """,
         subcommands: [
@@ -211,10 +216,34 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
         var roles: [String] = []
         @Option(help: ArgumentHelp("Restrict the token to a prefix, such as kv:app/.", valueName: "resource"))
         var prefix: String?
-        @Option(help: ArgumentHelp("The token's lifetime. (default: unlimited)", valueName: "time"))
+        @Option(
+            help: ArgumentHelp(
+                "The token's lifetime. (default: unlimited; 1h with --join)", valueName: "time"))
         var ttl: DurationArgument?
+        @Flag(help: "Create a token with which nodes can join the cluster, and do nothing else.")
+        var join: Bool = false
+        @Option(help: ArgumentHelp("With --join, the token replaces this member, once.", valueName: "name"))
+        var replace: String?
+
+        private func createJoinToken(_ connection: ClientOptions) throws {
+            guard user == nil, roles.isEmpty, prefix == nil else {
+                throw ValidationError("a join token has no --user, --role or --prefix")
+            }
+            let json = jsonObject { json in
+                if let name { json.field("name", name) }
+                if let replace { json.field("replaces", replace) }
+                if let ttl { json.field("ttl", "\(ttl.span.milliseconds)ms") }
+            }
+            var client: ClusterClient<CurlTransport> = try connection.client()
+            let response: ParleyResponse = try withClientErrors { () throws(ClientError) in
+                try client.sendChecked(.json("POST", "/auth/join-tokens", json))
+            }
+            try saveToken(response, nil, connection)
+        }
 
         func createToken(_ connection: ClientOptions) throws {
+            if join { return try createJoinToken(connection) }
+            guard replace == nil else { throw ValidationError("--replace needs --join") }
             let prefix: String? = try prefix.map(connection.qualify)
             let json = jsonObject { json in
                 for (member, text) in [("name", name), ("user", user), ("prefix", prefix)] {

@@ -45,7 +45,7 @@ struct Certs: ParsableCommand {
     @Flag(
         help: """
             Replace existing certificates: those named, or else those of all nodes. A --node without hosts \
-            keeps its hosts. Running nodes reload them.
+            keeps its hosts. One that a CRL in ca.crt revokes is never renewed. Running nodes reload them.
             """)
     var renew = false
 
@@ -67,6 +67,13 @@ struct Certs: ParsableCommand {
             for holder in holders where access("\(directory)/\(holder.name).crt", F_OK) == 0 {
                 throw CommandFailure(
                     .failure, "\(directory)/\(holder.name).crt already exists: use --renew to replace it")
+            }
+        }
+        for holder in holders where renew {
+            guard try !isRevoked(holder.name) else {
+                throw CommandFailure(
+                    .failure,
+                    "ca.crt revokes \(directory)/\(holder.name).crt: to use that name again, delete the file")
             }
         }
         for holder in holders where renew && access("\(directory)/\(holder.name).crt", F_OK) != 0 {
@@ -94,8 +101,11 @@ struct Certs: ParsableCommand {
             let reason: String
             switch try existingSubject(String(file.dropLast(4))) {
             case .node(let name, let hosts):
-                nodes.append(.node(name: name, hosts: hosts))
-                continue
+                guard try isRevoked(name) else {
+                    nodes.append(.node(name: name, hosts: hosts))
+                    continue
+                }
+                reason = "ca.crt revokes it"
             case .client(let name): reason = "renew it with --client \(name)"
             case nil: reason = "parley certs did not issue it with this name and authority"
             }
@@ -111,6 +121,13 @@ struct Certs: ParsableCommand {
         let path = "\(directory)/\(name).crt"
         let subject = try existingAuthority().subject(of: try read(path), source: path)
         return subject?.name == name ? subject : nil
+    }
+
+    private func isRevoked(_ name: String) throws -> Bool {
+        let path: String = "\(directory)/\(name).crt"
+        // A missing or damaged certificate can be replaced.
+        guard (try? existingSubject(name)) != nil else { return false }
+        return try existingAuthority().hasRevoked(try read(path), source: path)
     }
 
     /// Checks the CA's expiry, because a certificate can't be valid for longer than its CA.

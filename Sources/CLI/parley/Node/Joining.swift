@@ -24,7 +24,8 @@ extension Serve {
         @Option(
             help: ArgumentHelp(
                 "The role to join with: voter (once it has caught up) or learner, which does not vote. "
-                    + "A host is a learner. (default: voter)", valueName: "part"))
+                    + "A host is a learner. (default: voter; host if the node lacks its cluster's secret)",
+                valueName: "part"))
         var `as`: Role?
 
         @Option(
@@ -32,6 +33,13 @@ extension Serve {
                 "The member to remove once this node is a voter, such as a dead machine. That member "
                     + "may have the same name as this node.", valueName: "name"))
         var replace: String?
+
+        @Option(
+            help: ArgumentHelp(
+                "A file with a token from `parley token create --join`, which only the first start needs. In "
+                    + "a cluster with a secret, the node then gets its certificates from the cluster.",
+                valueName: "file"))
+        var tokenFile: String?
 
         @Flag(
             help: ArgumentHelp(
@@ -51,8 +59,8 @@ extension Serve {
 
 extension Serve.Joining {
     /// The URLs of `--join`; empty if it is not given.
-    func urls(_ environment: Environment) throws(CommandFailure) -> [String] {
-        guard let join = try environment.value(join, "PARLEY_JOIN") else {
+    func urls(_ environment: Environment, _ form: NodeURLs = .literal) throws(CommandFailure) -> [String] {
+        guard let join = try form.completing(try environment.value(join, "PARLEY_JOIN"), of: "--join") else {
             guard try environment.value(`as`, "PARLEY_AS") == nil,
                 try environment.value(replace, "PARLEY_REPLACE") == nil
             else { throw .usage("--as and --replace need --join") }
@@ -70,12 +78,7 @@ extension Serve.Joining {
         _ environment: Environment, _ log: Logger
     ) throws {
         let role = try environment.value(`as`, "PARLEY_AS")
-        guard !configuration.guessesURL || configuration.advertise != nil,
-            let member = configuration.members.first(where: { $0.name == configuration.name })
-        else {
-            throw CommandFailure.usage(
-                "a node that joins and listens on all interfaces needs --advertise, the URL for its peers")
-        }
+        let url: String = try configuration.peerURLForJoining()
         let key = try withStartErrors { () throws(StartError) in
             try joiningKey(in: configuration.dataDirectory)
         }
@@ -85,8 +88,7 @@ extension Serve.Joining {
         var json = JSONWriter()
         json.beginObject()
         json.field("name", configuration.name)
-        json.field(
-            "peer_url", configuration.members.count > 1 ? member.url : configuration.advertise ?? member.url)
+        json.field("peer_url", url)
         json.field("role", role ?? .voter == .voter ? "voter" : "learner")
         if let old { json.field("replaces", old) }
         if reusesURL { json.field("reuse_url", true) }
@@ -130,8 +132,7 @@ extension Serve.Joining {
             if response.header("idempotent-replayed") != nil { continue }
             let problem = Problem(response)
             if response.status == 401 || problem.code == "permission_denied" {
-                log.error(
-                    "a new member needs an administrator's token in PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE")
+                log.error("a new member needs --token-file, with a token from `parley token create --join`")
             }
             // Retry if the cluster rejects the change as unsafe. The existing members may have just started,
             // or may still be catching up.

@@ -18,7 +18,8 @@ struct Serve: ParsableCommand, LogsWarnings {
         discussion: """
             Every option can also be set as an environment variable: PARLEY_ and its name in capitals \
             (--data-dir is PARLEY_DATA_DIR). Options take precedence. The variable of a flag is true or \
-            false. An empty variable counts as not set.
+            false. An empty variable counts as not set, but an empty or misspelt security setting is an \
+            error.
 
             SIGTERM or Ctrl-C stops the node: it transfers leadership, finishes in-flight requests and \
             exits with 0. A node that can't start or continue prints the reason in one line and exits with \
@@ -29,11 +30,11 @@ struct Serve: ParsableCommand, LogsWarnings {
 
             The first of two nodes, each started with the same --cluster:
               parley serve --name n1 --listen 10.0.0.1:7071 --data-dir /data \\
-                --cluster n1=http://10.0.0.1:7071,n2=http://10.0.0.2:7071
+                --secret-file secret --cluster n1=10.0.0.1:7071,n2=10.0.0.2:7071
 
             One more node for a running cluster:
               parley serve --name n3 --listen 10.0.0.3:7071 --data-dir /data \\
-                --join http://10.0.0.1:7071
+                --secret-file secret --join 10.0.0.1:7071
 
             A node's command line never has to change: the same one restarts it, and rejoins the cluster \
             after the loss of its data directory.
@@ -186,7 +187,8 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "Accept only requests with this Host header; may be repeated. (default: any)",
+                "Accept only this name in Host, besides addresses and the members' names; may be repeated. "
+                    + "(default: any with authentication, otherwise none)",
                 valueName: "host"))
         var allowHost: [String] = []
 
@@ -210,6 +212,13 @@ struct Serve: ParsableCommand, LogsWarnings {
     }
 
     struct Encryption: ParsableArguments {
+        @Option(
+            help: ArgumentHelp(
+                "A file with the output of `parley secret`, the same on all nodes. It enables TLS and "
+                    + "authentication, and the node issues its own certificates. (default: none)",
+                valueName: "file"))
+        var secretFile: String?
+
         @Option(
             help: ArgumentHelp(
                 "This node's certificate and any intermediate certificates, in PEM; enables HTTPS. "
@@ -240,8 +249,9 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Flag(
             help: ArgumentHelp(
-                "Also accept plain HTTP, and clients or peers without a certificate or the cluster "
-                    + "key. Use this only during a rolling migration."))
+                "Also serve callers that lack a protection: other machines while authentication is off, "
+                    + "plain HTTP, and callers without a certificate or the cluster key. Use this only on a "
+                    + "trusted network, or while you secure a running cluster."))
         var allowInsecure = false
     }
 
@@ -274,8 +284,15 @@ struct Serve: ParsableCommand, LogsWarnings {
 
     func run(warnings: inout [String]) throws {
         let environment = Environment.process
+        do throws(CommandFailure) {
+            try SecurityVariables.check(Spawn.inheritedEnvironment())
+        } catch {
+            // One of them may call the same variable ignored.
+            warnings = []
+            throw error
+        }
         warnings += self.warnings(environment)
-        let configuration = try configuration(environment)
+        var configuration = try configuration(joining.withToken(environment))
         // A node that has bootstrapped with such options must still restart.
         if Self.dividesMembers(CommandLine.arguments), configuration.joinURLs.isEmpty,
             access(configuration.dataDirectory + "/identity", F_OK) != 0
@@ -296,14 +313,10 @@ struct Serve: ParsableCommand, LogsWarnings {
         unfiltered.logLevel = .warning
         for text in warnings { unfiltered.info(.warning(text)) }
         warnings = []
-        configuration.tls?.exportToEnvironment()
         do {
-            try runNode(configuration) { [joining] urls, replaced, reusesURL in
-                try joining.join(
-                    through: urls, replacing: replaced, reusesURL: reusesURL, configuration, environment, log)
-            } onEvent: {
-                log.info($0)
-            }
+            let admit: JoinHandler = try joining.prepare(&configuration, joining.withToken(environment), log)
+            configuration.tls?.exportToEnvironment()
+            try runNode(configuration, admit: admit) { log.info($0) }
             _ = lines.flush(within: .seconds(1))
         } catch {
             // If the log can't be flushed, exit without an error message, because writing it would block

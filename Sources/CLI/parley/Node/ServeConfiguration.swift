@@ -8,6 +8,7 @@ import Links
 import Logging
 import NodeSettings
 import ParleyClient
+import PeerAuthentication
 import Platform
 import Primitives
 import TLS
@@ -16,7 +17,8 @@ import Telemetry
 extension Serve.Identity {
     /// Returns a configuration with the node's identity and membership, from the flags and the environment.
     func configuration(
-        _ environment: Environment, scheme: String = "http", joinURLs: [String] = []
+        _ environment: Environment, scheme: String = "http", joinURLs: [String] = [],
+        urls: NodeURLs = .literal
     ) throws(CommandFailure) -> NodeConfiguration {
         let name = try required(environment.value(name, "PARLEY_NAME"), "--name", "PARLEY_NAME")
         guard Serve.isNodeName(name) else {
@@ -24,7 +26,12 @@ extension Serve.Identity {
                 "--name \"\(name)\": the name must have 1 to 63 letters, digits, dots, hyphens or underscores"
             )
         }
-        let listen = try environment.value(listen, "PARLEY_LISTEN") ?? "127.0.0.1:7071"
+        var list = try urls.completing(try environment.value(cluster, "PARLEY_CLUSTER"), of: "--cluster")
+        let advertise = try urls.completing(
+            try environment.value(advertise, "PARLEY_ADVERTISE"), of: "--advertise")
+        var ownURL: String? = advertise
+        if let list, let own = try Serve.members(list).first(where: { $0.name == name }) { ownURL = own.url }
+        let listen = try environment.value(listen, "PARLEY_LISTEN") ?? urls.listenAddress(for: ownURL)
         guard let address = SocketAddress.split(listen) else {
             throw .usage("--listen \"\(listen)\" is not of the form host:port")
         }
@@ -34,7 +41,6 @@ extension Serve.Identity {
             address.host.isEmpty
             ? "127.0.0.1" : address.host.contains(":") ? "[\(address.host)]" : address.host
         let singleMember = "\(name)=\(scheme)://\(host):\(address.port)"
-        var list = try environment.value(cluster, "PARLEY_CLUSTER")
         var (members, joinURLs) = (try Serve.members(list ?? singleMember), joinURLs)
         if !members.contains(where: { $0.name == name }) {
             guard !joinURLs.isEmpty else {
@@ -48,7 +54,6 @@ extension Serve.Identity {
             joinURLs += members.map(\.url).filter { !joinURLs.contains($0) }
             (list, members) = (nil, try Serve.members(singleMember))
         }
-        let advertise = try environment.value(advertise, "PARLEY_ADVERTISE")
         if let advertise, Endpoint(advertise) == nil {
             throw .usage("--advertise \"\(advertise)\" is not of the form http://host:port")
         }
@@ -96,19 +101,21 @@ extension Serve.Identity {
 
 extension Serve.Encryption {
     /// Returns the TLS files from the flags and the environment; nil if there are none.
-    func files(_ environment: Environment) throws(CommandFailure) -> TLSFiles? {
+    func files(_ environment: Environment, isCertified: Bool = false) throws(CommandFailure) -> TLSFiles? {
         let certificate = try environment.value(tlsCert, "PARLEY_TLS_CERT")
         let key = try environment.value(tlsKey, "PARLEY_TLS_KEY")
         let clients = try environment.value(tlsClientCa, "PARLEY_TLS_CLIENT_CA")
         let authorities = try environment.value(tlsCa, "PARLEY_TLS_CA")
         let peerNames = environment.list(tlsPeerName, "PARLEY_TLS_PEER_NAME")
-        guard let certificate, let key else {
+        let hasSecret: Bool = try secretPath(environment) != nil || isCertified
+        let hasOnlySecret: Bool = hasSecret && certificate == nil && key == nil
+        guard hasOnlySecret || certificate != nil && key != nil else {
             guard certificate == nil, key == nil, clients == nil, authorities == nil, peerNames.isEmpty else {
                 throw .usage("TLS needs both --tls-cert and --tls-key")
             }
             return nil
         }
-        var files = TLSFiles(certificate: certificate, key: key)
+        var files = TLSFiles(certificate: certificate ?? "", key: key ?? "")
         files.clientAuthorities = clients
         files.authorities = authorities
         files.peerNames = peerNames
@@ -146,6 +153,8 @@ extension TLSFiles {
     /// Copies the TLS file paths into environment variables. A joining node connects as a client, and clients
     /// read their TLS files from the environment.
     func exportToEnvironment() {
+        useClusterCertificateForJoining()
+        guard hasOwnCertificate else { return }
         if let authorities = authorities ?? clientAuthorities { setenv("PARLEY_CA", authorities, 0) }
         setenv("PARLEY_CLIENT_CERT", certificate, 0)
         setenv("PARLEY_CLIENT_KEY", key, 0)
@@ -155,9 +164,12 @@ extension TLSFiles {
 extension Serve {
     /// Returns the configuration that the flags and the environment specify.
     func configuration(_ environment: Environment) throws(CommandFailure) -> NodeConfiguration {
-        let files = try encryption.files(environment)
+        let isCertified: Bool = try isCertifiedByCluster(environment)
+        let files = try encryption.files(environment, isCertified: isCertified)
+        let urls: NodeURLs = try isCertified ? .secure : encryption.urls(environment)
         var configuration = try identity.configuration(
-            environment, scheme: files == nil ? "http" : "https", joinURLs: try joining.urls(environment))
+            environment, scheme: files == nil ? "http" : "https",
+            joinURLs: try joining.urls(environment, urls), urls: urls)
         configuration.replaces = try environment.value(joining.replace, "PARLEY_REPLACE")
         configuration.isOrchestrated = try environment.flag(joining.orchestrated, "PARLEY_ORCHESTRATED")
         if let zone = try environment.value(joining.zone, "PARLEY_ZONE") {
@@ -180,6 +192,9 @@ extension Serve {
         configuration.etcdPorts = try etcd.ports(environment)
         try withStartErrors { () throws(StartError) in try configuration.validateListeners() }
         configuration.allowHosts = environment.list(http.allowHost, "PARLEY_ALLOW_HOST")
+        if let host = configuration.allowHosts.first(where: { $0.contains(where: "*/ ".contains) }) {
+            throw .usage("--allow-host \"\(host)\" is not a host name such as parley.example")
+        }
         configuration.corsOrigins = environment.list(http.corsOrigin, "PARLEY_CORS_ORIGIN")
         try configureChecks(&configuration, environment)
         if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {
@@ -201,6 +216,7 @@ extension Serve {
             configuration.httpMaxConnections = connections
         }
         configuration.threads = try threads(environment)
+        try encryption.applySecret(to: &configuration, environment)
         return configuration
     }
 

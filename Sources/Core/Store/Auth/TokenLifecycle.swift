@@ -126,6 +126,8 @@ extension Keyspace {
         }
         access.tokens[id] = nil
         coordination.remove(RowKey(.token, id))
+        coordination.remove(RowKey(.replaceableMember, id))
+        coordination.remove(RowKey(.suspendedToken, id))
     }
 
     private mutating func purgeExpiredTokens(limit: Int) {

@@ -175,6 +175,12 @@ public enum RowKind: UInt8, Sendable {
     case tokenParent = 132
     /// A user's last revoked logins, keyed by its name; from level 5.
     case revokedLogins = 139
+    /// The last removal of a user, keyed by its name. This and the next two kinds exist from level 6.
+    case removedUser = 200
+    /// A role's grants on deleted namespaces, keyed by its name.
+    case suspendedGrants = 201
+    /// A token that is restricted to a deleted namespace, keyed by its id.
+    case suspendedToken = 202
     /// Maps a task kind and deduplication id to a task. Used when a task of another kind already has the same
     /// id.
     case kindDedupe = 133
@@ -209,6 +215,13 @@ public enum RowKind: UInt8, Sendable {
     case expiredHosts = 136
     /// The fingerprints of the members' own keys; a single row, from level 5.
     case memberKeys = 144
+    /// The member that a join token may replace, keyed by the token's id. This and the next two kinds exist
+    /// from level 6.
+    case replaceableMember = 230
+    /// The key of a host that gets its certificate from the cluster, keyed by the host's ID.
+    case certifiedKey = 231
+    /// The CAs of the cluster's secrets; a single row.
+    case authorities = 232
 
     /// The indexes and counts of the service registry; a single row.
     case serviceRegistry = 160
@@ -237,6 +250,16 @@ public enum RowKind: UInt8, Sendable {
     case boundUser = 183
     /// The number of changes to issuers and bindings that revoked tokens; a single row.
     case identityEpoch = 184
+    /// The time of a user's suspension, keyed by its name. This and the next four kinds exist from level 6.
+    case suspension = 205
+    /// A subject's newest claims, keyed by issuer and subject.
+    case subject = 206
+    /// An index of the users that logins have created, keyed by issuer, subject and user name.
+    case subjectUser = 207
+    /// The lowest `iat` with which a subject can log in, keyed by issuer and subject.
+    case subjectCutoff = 208
+    /// The UID of the Kubernetes service account that a binding belongs to, keyed by the binding's name.
+    case boundAccount = 209
 
     /// A Consul session, keyed by the id of its lease.
     case session = 170

@@ -15,6 +15,7 @@ extension Plan {
     var isDiagnostic: Bool {
         switch self {
         case .response, .transitions, .audit, .fault: true
+        case .join(let plan): plan.isRead
         // The body is not parsed yet, so decide by the route. The request is checked again after parsing.
         case .deferred(let route): ["/faults", "/clock"].contains { route.entry.pattern.hasPrefix($0) }
         case .local(let plan):

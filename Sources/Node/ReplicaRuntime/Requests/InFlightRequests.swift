@@ -12,8 +12,10 @@ extension ClientInfo {
     package init(_ connection: ConnectionInfo) {
         self.init(
             address: connection.address, isEncrypted: connection.isEncrypted,
-            certificateName: connection.certificate?.name, isNode: connection.certificate?.isNode == true,
-            isScarce: connection.isScarce)
+            certificateName: connection.certificate?.name,
+            certificateIssuedAt: connection.certificate?.issuedAt,
+            isNode: connection.certificate?.isNode == true,
+            isScarce: connection.isScarce, isRemote: connection.isRemote)
     }
 }
 
@@ -55,6 +57,9 @@ package final class InFlightRequest: Ticket {
 
     /// Says in the audit record why a login was refused.
     package func auditRefusal(_ reason: String) { audited.details.access = [.text("reason", reason)] }
+
+    /// Names in the audit record the member that joins, or gets a certificate.
+    package func audit(member: String) { audited.details.setNames([Array(member.utf8)]) }
 
     package func keepHead(of request: Request) {
         head = request

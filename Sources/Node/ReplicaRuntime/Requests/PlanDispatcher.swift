@@ -43,7 +43,7 @@ final class PlanDispatcher {
         case .transfer(let plan): leadership.transfer(plan, on: handle)
         case .transitions(let plan): transitions.stream(plan, on: handle)
         case .write, .message, .messages, .messageRecord, .events, .audit, .broadcast, .fault, .secret,
-            .restore:
+            .restore, .join:
             guard let delegate = delegates.requests else {
                 assertionFailure("RouteScope keeps these routes out of namespaces")
                 return responder.reject(handle, .noSuchRoute, responder.api.traits(of: request))

@@ -78,7 +78,7 @@ extension RouteEntry {
         }
         .errors(.memberNotFound, .unsafeMembership),
         roleChange("promoteMember", "/members/{name}/promote", .voter)
-            .errors(.memberNotFound, .unsafeMembership),
+            .errors(.invalid, .memberNotFound, .unsafeMembership),
         roleChange("demoteMember", "/members/{name}/demote", .learner)
             .errors(.memberNotFound, .unsafeMembership),
         RouteEntry(
@@ -235,6 +235,9 @@ extension RouteEntry {
             do throws(MembershipRejection) { try change.change(&proposed) } catch {
                 return .rejected(.member(error))
             }
+            if let rejection = keyspace.secretRejection(ofMembers: proposed) {
+                return .rejected(.member(rejection))
+            }
             if let rejection = keyspace.namespaceRejection(ofMembers: proposed) {
                 return .rejected(.namespace(rejection))
             }
@@ -302,6 +305,18 @@ extension HTTPAPI {
                 "member", .text(name))
         case .noVoter: Problem(.unsafeMembership, "the change would leave no voters")
         case .tooMany: Problem(.quotaExceeded, "a cluster can have at most 1000 members")
+        case .lacksSecret(let name):
+            Problem(
+                .invalid,
+                "'\(name)' lacks the cluster's secret, so it can only be a host: a voter, or its "
+                    + "replacement, joins with --secret-file instead of a join token")
+        case .otherReplacement(let name):
+            Problem(
+                .permissionDenied,
+                name.isEmpty
+                    ? "the join token may not replace that member, or its replacement is over: create one "
+                        + "with parley token create --join --replace NAME"
+                    : "the join token can only replace '\(name)': add --replace \(name)")
         case .unsupportedByCluster:
             Problem(
                 .unsafeMembership,

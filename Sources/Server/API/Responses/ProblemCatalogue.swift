@@ -101,7 +101,8 @@ extension ProblemCode {
         entry(
             .featureDisabled, "feature_disabled", 403, "Feature disabled",
             cause: "The feature is not enabled on this node. Fault injection needs --enable-faults, "
-                + "and HTTP, TCP and gRPC health checks need --check-networks.",
+                + "HTTP, TCP and gRPC health checks need --check-networks, and certificates need "
+                + "--secret-file.",
             remedy: "Start every node with that option. Use --enable-faults only on a test cluster.",
             example: "curl $P/faults"),
         entry(
@@ -118,6 +119,11 @@ extension ProblemCode {
                 me.key.
                 """,
             example: "curl --cacert ca.crt https://127.0.0.1:7071/kv/a"),
+        entry(
+            .localOnly, "local_only", 403, "Local clients only",
+            cause: TransportPolicy.Violation.remote.explanation,
+            remedy: "Run parley auth enable on a node's machine. Only probes are served until then.",
+            example: "curl http://10.0.0.1:7071/kv/a"),
         entry(
             .unprovenPeer, "unproven_peer", 403, "Unproven peer",
             cause:

@@ -40,6 +40,8 @@ public enum Plan: Sendable {
     indirect case fault(FaultPlan)
     /// Hash a password or generate a token, then commit and apply the write.
     indirect case secret(SecretPlan)
+    /// Serve the CAs, create a join token, admit a node, or issue its certificate.
+    indirect case join(JoinPlan)
     /// Start a restore or a recovery of a namespace, or accept a part of its backup.
     indirect case restore(RestorePlan)
     /// The request body has not been parsed yet. The node must authenticate the client first, and then parse

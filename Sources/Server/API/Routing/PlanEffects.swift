@@ -9,6 +9,7 @@ extension Plan {
         case .write, .importLines, .transfer, .message, .messages, .broadcast, .secret, .restore, .deferred:
             true
         case .local(let plan): plan.view.hasSideEffects
+        case .join(let plan): !plan.isRead
         case .fault(let plan): plan.action != .list
         case .events(let plan):
             switch plan.action {
@@ -24,6 +25,7 @@ extension Plan {
         switch self {
         case .response: true
         case .local(let plan): plan.view.isNodeStatus
+        case .join(let plan): plan.isRead
         case .fault(let plan): plan.action == .list
         case .read, .messageRecord, .transitions, .audit, .write, .importLines, .transfer, .message,
             .messages, .broadcast, .secret, .restore, .deferred, .events:

@@ -29,7 +29,8 @@ enum RouteClassifier {
         }
         if pattern == "/metrics" || probes.contains(where: { pattern.hasPrefix($0) }) { return .probe }
         guard case .permission(let permission, let kind, _) = authorization else {
-            return pattern.hasPrefix("/auth") || pattern == "/top" ? .administration : .ordinary
+            return ["/auth", "/top", "/join", "/ca"].contains(where: pattern.hasPrefix)
+                ? .administration : .ordinary
         }
         if kind == .cluster || kind == .auth { return .administration }
         if method == .delete && permission == .acquire || pattern == "/jobs/{job}/parts/{part}" {

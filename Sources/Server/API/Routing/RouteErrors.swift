@@ -7,7 +7,7 @@ extension ProblemCode {
     /// The codes with which any request can be rejected, whatever its route.
     package static let onEveryRoute: [ProblemCode] = [
         .badRequest, .unknownParameter, .clockAhead, .unauthenticated, .originDenied, .encryptionNeeded,
-        .certificateNeeded, .requestTimeout, .contentTooLarge, .uriTooLong, .unsupportedMediaType,
+        .certificateNeeded, .localOnly, .requestTimeout, .contentTooLarge, .uriTooLong, .unsupportedMediaType,
         .expectationFailed, .misdirectedHost, .rateLimited, .fieldsTooLarge, .internal, .notImplemented,
         .shuttingDown, .outOfService, .overloaded, .versionNotSupported,
     ]
@@ -23,10 +23,11 @@ extension RouteEntry {
     /// Whether the request can be forwarded to the leader.
     package var isLeaderRequest: Bool { parameters.contains(.redirect) }
 
-    /// A stream cannot be replayed, a transfer is not a log entry, and `/auth` routes that handle secrets
+    /// A stream cannot be replayed, a transfer is not a log entry, and the routes that handle secrets
     /// reject the header.
     package var takesIdempotencyKey: Bool {
-        isLeaderRequest && method != .get && name != "transferLeadership" && !isAuthRoute
+        isLeaderRequest && method != .get && !["transferLeadership", "joinCluster"].contains(name)
+            && !isAuthRoute
     }
 
     /// The route's codes besides ``ProblemCode/onEveryRoute``, in the order of the catalogue.

@@ -159,7 +159,7 @@ extension RouteEntry {
     /// The whole table. Entries with a ``RouteID`` come first, in the order of its cases.
     public static let all: [RouteEntry] =
         keyValue + watching + leases + tasks + jobs + participants + locks
-        + nodes + probes + meta + queues + barriers + groups + backups + memberChanges
+        + nodes + probes + meta + queues + barriers + groups + backups + memberChanges + joining
         + namespaces + restores + placement + access + webUI + monitoring + verification + stopCheck + top
         + services
 }

@@ -127,13 +127,18 @@ public enum MembershipRejection: Error, Sendable, Equatable {
     case tooMany
     /// Some node runs a release that does not support membership changes.
     case unsupportedByCluster
+    /// This node lacks the cluster's secret, but would be a voter or replace one; from level 6.
+    case lacksSecret(String)
+    /// The join token is for the replacement of this member; the name is empty if it replaces none.
+    case otherReplacement(String)
 }
 
 extension MembershipRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
         case .notFound: .notFound
-        case .exists, .duplicateURL, .noVoter, .unsupportedByCluster: .conflict
+        case .exists, .duplicateURL, .noVoter, .unsupportedByCluster, .lacksSecret, .otherReplacement:
+            .conflict
         case .tooMany: .full
         }
     }
@@ -146,6 +151,8 @@ extension MembershipRejection: BinaryCodable {
         case .noVoter: writer.byte(4)
         case .tooMany: writer.byte(5)
         case .unsupportedByCluster: writer.byte(6)
+        case .lacksSecret(let name): writer.tagged(7, name)
+        case .otherReplacement(let name): writer.tagged(8, name)
         }
     }
 
@@ -157,6 +164,8 @@ extension MembershipRejection: BinaryCodable {
         case 4: self = .noVoter
         case 5: self = .tooMany
         case 6: self = .unsupportedByCluster
+        case 7: self = .lacksSecret(try reader.next())
+        case 8: self = .otherReplacement(try reader.next())
         default: throw .malformed
         }
     }

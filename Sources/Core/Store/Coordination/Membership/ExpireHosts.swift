@@ -54,6 +54,7 @@ package struct ReadmitHost: Action {
         change.reusesURL = reusesURL
         let list: ClusterMembers = try change.apply(in: &state, for: id)
         guard let member = list.member(named: host.name) else { return list }
+        state.passCertifiedKey(of: node, to: member)
         state.awaitLocks(from: member.id, insteadOf: node)
         state.setPlacement(NodePlacement { $0.isDraining = host.isDraining }, of: member.id)
         return list
@@ -85,6 +86,17 @@ extension Keyspace {
         guard !nodes.isEmpty else { return [] }
         let empty: Set<NodeID> = Set(nodes).subtracting(catalogue.flatMap(\.replicas).map(\.node))
         return memberList.all.filter { $0.role == .learner && empty.contains($0.id) }.map(\.id)
+    }
+
+    /// Keeps a host from returning that is no member, because it has expired. Returns whether there was one.
+    mutating func removeExpiredHost(named name: String) -> Bool {
+        guard rules.removesExpiredHosts, memberList.member(named: name) == nil,
+            expiredHosts.contains(where: { $0.name == name })
+        else { return false }
+        coordination.set(RowKey(.expiredHosts), expiredHosts.filter { $0.name != name })
+        revokeKeys(outside: memberList)
+        updateCertifiedHosts(for: memberList)
+        return true
     }
 
     mutating func recordExpiry(of hosts: [NodeID]) {

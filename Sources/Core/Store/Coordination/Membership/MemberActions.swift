@@ -3,7 +3,10 @@
 package import Primitives
 
 enum MemberActions {
-    static let all: [any Action.Type] = [BootstrapMembers.self, ChangeMembers.self, PublishMemberKey.self]
+    static let all: [any Action.Type] = [
+        BootstrapMembers.self, ChangeMembers.self, PublishMemberKey.self, CreateJoinToken.self,
+        JoinCluster.self, RecordAuthorities.self,
+    ]
 }
 
 /// Stores the initial members (those that the nodes were started with) as the replicated member list. It is
@@ -71,8 +74,12 @@ package struct ChangeMembers: AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ClusterMembers {
         var list = state.memberList
+        if specs.count == 1, specs[0].role == .leaver, state.removeExpiredHost(named: specs[0].name) {
+            return list
+        }
         do throws(MembershipRejection) {
             try change(&list)
+            if let rejection = state.secretRejection(ofMembers: list) { throw rejection }
         } catch { throw .coordination(.member(error)) }
         guard list != state.memberList else { return list }
         // A whole list does not say which member replaces which.
@@ -145,6 +152,7 @@ extension Keyspace {
     mutating func replaceMembers(by list: inout ClusterMembers, expiring hosts: [NodeID]) {
         recordExpiry(of: hosts)
         revokeKeys(outside: list)
+        updateCertifiedHosts(for: list)
         recordChangeOfNodes()
         for member in memberList.active where list.hasRemoved(member.id) { removePlacement(of: member.id) }
         set(&list)
@@ -162,6 +170,9 @@ extension Keyspace {
         coordination.remove(RowKey(.expiredHosts))
         coordination.remove(RowKey(.memberKeys))
         _ = coordination.removeAll(RowKey(.etcdURL))
+        _ = coordination.removeAll(RowKey(.certifiedKey))
+        // The new cluster gives the IDs to other members.
+        for row in coordination.keys(RowKey(.replaceableMember)) { coordination.set(row, NodeID.zero) }
         memberList = ClusterMembers()
     }
 }
