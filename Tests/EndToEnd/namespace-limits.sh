@@ -59,6 +59,6 @@ token=$(parley token create --user shop)
 parley auth enable >/dev/null
 same "a tenant can't change its limit" 403 \
     "$(status -X PATCH "$P/ns/orders" -H "Authorization: Bearer $token" --json '{"max_bytes":0}')"
-same "a deletion lists the grants that remain" '[{"role":"shop","resource":"orders/*"}]' \
-    "$(parley ns delete orders --confirm orders | jq -c .remaining_grants)"
-check "and the next namespace of that name warns of them" says 'warning: .* review role shop$' parley ns create orders
+parley ns delete orders --confirm orders >/dev/null
+same "a deletion takes the namespace's grants out of their roles" '[]' \
+    "$(get -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$P/auth/roles/shop" | jq -c .grants)"

@@ -94,7 +94,7 @@ import Testing
         #expect(sizes[0] > 1_000_000)
     }
 
-    @Test func `setting a limit keeps the pin, and a deletion lists the remaining grants`() throws {
+    @Test func `setting a limit keeps the pin`() {
         var catalogue = Catalogue(nodes: 3)
         catalogue.create("orders", on: ["n2"])
         _ = catalogue.run(
@@ -104,9 +104,16 @@ import Testing
                 $0.maxBytes = Self.maxBytes
             })
         #expect(catalogue["orders"]?.maxBytes == Self.maxBytes && catalogue["orders"]?.isPinned == true)
-        catalogue.store.add("shop", [try #require(Grant(.read, to: "orders/kv:a")), .everything])
-        let change = catalogue.store.apply(.act(DeleteNamespace { $0.name = "orders" })).output(
+    }
+
+    @Test(arguments: [FormatLevel(5), FormatLevel(6)])
+    func `a deletion lists the grants that remain at level 5`(level: FormatLevel) throws {
+        var store: GuardedStore = GuardedStore(level: level)
+        store.keyspace.set(Namespace { $0.name = "orders" })
+        store.add("shop", [try #require(Grant(.read, to: "orders/kv:a")), .everything])
+        let change = store.apply(.act(DeleteNamespace { $0.name = "orders" }), by: "root").output(
             NamespaceChange.self)
-        #expect(change?.remainingGrants.map { [$0.holder, $0.resource] } == [["shop", "orders/kv:a"]])
+        let expected: [[String]] = level == FormatLevel(5) ? [["shop", "orders/kv:a"]] : []
+        #expect(change?.remainingGrants.map { [$0.holder, $0.resource] } == expected)
     }
 }

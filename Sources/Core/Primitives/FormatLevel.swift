@@ -24,6 +24,9 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     /// Adds the signs of life on channels and relayed streams, and followers' reports on their leader.
     public static let liveChannels: FormatLevel = FormatLevel(6)
 
+    /// A relayed request says when its client's certificate was issued.
+    public static let datedCertificates: FormatLevel = FormatLevel(6)
+
     /// The highest level that this build reads.
     public static let newest: FormatLevel = FormatLevel(6)
 

@@ -49,12 +49,26 @@ package final class Authenticator {
         case .malformed: throw .malformed
         case .none:
             guard let name = client.certificateName else { throw .noCredentials }
-            guard !client.isNode, exists(name) else { throw .unknownCertificate }
+            if name == SecretHolder.certificateName, !client.isNode {
+                guard let user = SecretHolder.user(in: host.rootAccess ?? access, at: host.authTime) else {
+                    throw .noAdministrator
+                }
+                claimed = Principal(user: user, token: SecretHolder.tokenID)
+                return Principal(user: user)
+            }
+            guard !client.isNode, (host.rootAccess ?? access).acceptsCertificate(of: name, in: access) else {
+                throw .unknownCertificate
+            }
             claimed = Principal(user: name)
+            // Either state can be the more recent one.
+            let issuedAt: WallTime? = client.certificateIssuedAt
+            guard !access.belongsToRemovedUser(certificateOf: name, issuedAt: issuedAt),
+                host.rootAccess?.belongsToRemovedUser(certificateOf: name, issuedAt: issuedAt) != true
+            else { throw .certificateOfRemovedUser }
             return Principal(user: name)
         case .token(TokenFormat.recoveryID, let secret):
             guard host.isRecoveryToken(secret) else { throw .wrongRecoveryToken }
-            guard let name = access.users.values.filter(\.isAdministrator).map(\.name).min() else {
+            guard let name = access.activeLocalAdministrators.min() else {
                 throw .noAdministrator
             }
             claimed = Principal(user: name, token: TokenFormat.recoveryID)
@@ -142,7 +156,9 @@ package final class Authenticator {
     /// Returns the caller with its current permissions; nil if its token or password is no longer valid.
     private func current(_ caller: ResolvedPrincipal) -> ResolvedPrincipal? {
         if caller.isCurrent(in: host.access.version, at: host.authTime) { return caller }
-        return resolve(caller.principal).flatMap { $0.passwordVersion == caller.passwordVersion ? $0 : nil }
+        return resolve(caller.principal).flatMap {
+            $0.passwordVersion == caller.passwordVersion && $0.generation == caller.generation ? $0 : nil
+        }
     }
 
     private func resolve(_ principal: Principal) -> ResolvedPrincipal? {

@@ -4,6 +4,7 @@ package import Store
 package enum IdentityFailure: Error, Equatable {
     case noCredentials
     case unknownCertificate
+    case certificateOfRemovedUser
     case malformed
     case unknownToken
     case wrongRecoveryToken

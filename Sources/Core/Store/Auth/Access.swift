@@ -79,11 +79,17 @@ public struct Access: Sendable {
     package internal(set) var tokens: TokenTable = TokenTable()
     /// By user name.
     var revokedLogins: [String: RevokedLogins] = [:]
+    /// By user name. A namespace has the entries of its own users.
+    var removedUsers: [String: RemovedUser] = [:]
+    /// The grants on deleted namespaces, by role. Only the root group has them.
+    var suspendedGrants: [String: [Grant]] = [:]
     /// The per-node rate limits by user name. The entry ``RateLimits/defaultUser`` applies to users without
     /// their own.
     public internal(set) var limits: [String: RateLimits] = [:]
     /// The maximum lifetime of tokens by user, in milliseconds. Only the root group has it.
     var tokenLifetimes: [String: Int64] = [:]
+    /// Since when each suspended user has been so. Namespaces get no copy of these users.
+    package internal(set) var suspensions: [String: WallTime] = [:]
     /// Only the root group has issuers and bindings.
     package internal(set) var identities: IdentitySettings = IdentitySettings()
     /// In a namespace, the ``version`` of the root group's state that was copied last; nil if none was.
@@ -93,7 +99,7 @@ public struct Access: Sendable {
     /// ``EditAccess`` created the users and authentication is disabled.
     public var isBootstrapped: Bool { !users.isEmpty }
 
-    /// Returns whether `name` is a valid user or role name: 1 to 64 letters, digits and `-_.@+'`.
+    /// Returns whether `name` is valid for a role, issuer or binding: 1 to 64 letters, digits and `-_.@+'`.
     public static func isValidName(_ name: String) -> Bool {
         (1...64).contains(name.utf8.count)
             && name.utf8.allSatisfy { byte in
@@ -110,7 +116,9 @@ public struct Access: Sendable {
         of principal: Principal, at time: WallTime, rules: ReplayRules = .current
     ) -> Permissions? {
         if principal.attestation == .foreignUser { return Permissions([], nil) }
-        guard let user = users[principal.user] else { return nil }
+        guard let user = users[principal.user], !isSuspended(user.name),
+            user.name.hasSameBytes(as: principal.user) || !rules.tracksSubjects
+        else { return nil }
         guard let id = principal.token else { return Permissions(grants(of: user.roles), nil) }
         if principal.attestation == .login {
             let isRevoked: Bool = revokedLogins[principal.user]?.contains(id) == true
@@ -136,7 +144,7 @@ public struct Access: Sendable {
     /// Whether some administrator has a password or an unrestricted token that never expires.
     package var hasPermanentAdministrator: Bool {
         users.values.contains { user in
-            user.isAdministrator
+            user.isAdministrator && !isSuspended(user.name)
                 && (user.password != nil
                     || tokens.explicit.values.contains {
                         $0.user == user.name && $0.expiresAt == nil && $0.isUnrestricted
@@ -290,8 +298,11 @@ extension Access {
             let roles: [String: AccessRole] = Self.read(.role, state),
             let tokens: [String: StoredToken] = Self.read(.token, state),
             let revoked: [String: RevokedLogins] = Self.read(.revokedLogins, state),
+            let removed: [String: RemovedUser] = Self.read(.removedUser, state),
+            let suspended: [String: [Grant]] = Self.read(.suspendedGrants, state),
             let parents: [String: String] = Self.read(.tokenParent, state),
             let lifetimes: [String: Int64] = Self.read(.tokenLifetime, state),
+            let suspensions: [String: WallTime] = Self.read(.suspension, state),
             let identities = IdentitySettings(state),
             let limits: [String: RateLimits] = Self.read(.rateLimits, state)
         else { return nil }
@@ -300,7 +311,10 @@ extension Access {
         self.roles = roles
         self.limits = limits
         self.identities = identities
+        self.suspensions = suspensions
         revokedLogins = revoked
+        removedUsers = removed
+        suspendedGrants = suspended
         for (id, stored) in tokens { self.tokens[id] = stored.token }
         for (id, parent) in parents { self.tokens.link(id, to: parent) }
         tokenLifetimes = lifetimes
@@ -334,10 +348,18 @@ extension Keyspace {
     }
 
     mutating func removeUser(_ name: String) {
+        recordRemoval(of: name)
+        expel(name)
+        dropUser(name)
+    }
+
+    /// Removes a user from a copy of the root group's state, where its name stays in use.
+    mutating func dropUser(_ name: String) {
         removeBindings(to: name)
         access.users[name] = nil
         coordination.remove(RowKey(.user, name))
-        coordination.remove(RowKey(.boundUser, name))
+        unbind(name)
+        setSuspension(nil, of: name)
         coordination.remove(OwnerLabel.row(.user, name))
         removeLimits(of: name)
         removeTokenLifetime(of: name)
@@ -348,6 +370,7 @@ extension Keyspace {
         access.roles[name] = nil
         coordination.remove(RowKey(.role, name))
         coordination.remove(OwnerLabel.row(.role, name))
+        setSuspendedGrants([], of: name)
     }
 
     /// Increments `Access.version`, and optionally enables or disables access control.
@@ -355,6 +378,7 @@ extension Keyspace {
         access.isEnabled = isEnabled ?? access.isEnabled
         access.version += 1
         access.changedUsers = []
+        trimRemovedUsers()
         var settings = AccessSettings()
         (settings.isEnabled, settings.version) = (access.isEnabled, access.version)
         coordination.set(RowKey(.access), settings)

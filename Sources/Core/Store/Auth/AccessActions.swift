@@ -109,13 +109,17 @@ package struct PutUser: AccessAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
         let isNew = state.access.users[user] == nil
-        if isNew, state.access.users.count >= Limits.users { throw .access(.tooMany(Limits.users)) }
+        if isNew, let rejection = state.rejectionOfNewUser(of: nil) { throw .access(rejection) }
+        if let roles, Set(roles) != Set(state.access.users[user]?.roles ?? []) {
+            try state.checkRolesMayChange(of: user)
+        }
         if let role = roles?.first(where: { state.access.role($0) == nil }) {
             throw .access(.roleNotFound(role))
         }
         if password != nil { try state.checkSenderMaySetPassword(of: user) }
         if let result = state.unchanged(user, if: hasNoEffect(on: state.access)) { return result }
         try state.changeWithoutLockout { state in
+            if isNew { state.makeRoom(forUserOf: nil) }
             let changesPassword = password != nil || removesPassword
             state.setUser(user) { user in
                 if changesPassword { user.password = password }
@@ -145,6 +149,7 @@ package struct DeleteUser: AccessAction, AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.users[user] != nil else { throw .access(.userNotFound(user)) }
+        try state.checkMayRemove(user)
         try state.changeWithoutLockout { state in
             state.removeUser(user)
             state.revokeTokens(state.access.tokens.ids(of: user))
@@ -153,7 +158,7 @@ package struct DeleteUser: AccessAction, AuthorizedAction {
     }
 }
 
-/// Creates a role or replaces its grants.
+/// Creates a role or replaces its grants, including those that a restore would bring back.
 package struct PutRole: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 5)
     package func usesReserve(in _: Keyspace) -> Bool { true }
@@ -169,6 +174,7 @@ package struct PutRole: AccessAction, AuthorizedAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
         if let result = state.unchanged(role, if: state.access.role(role)?.grants == grants) {
+            state.setSuspendedGrants([], of: role)
             return result
         }
         guard role != AccessRole.administrator else { throw .access(.builtInRole) }
@@ -180,12 +186,13 @@ package struct PutRole: AccessAction, AuthorizedAction {
         var created = AccessRole()
         (created.name, created.grants) = (role, grants)
         state.set(created)
+        state.setSuspendedGrants([], of: role)
         state.recordAccessChange()
         return AccessChange { ($0.name, $0.isNew) = (role, isNew) }
     }
 }
 
-/// Removes a role that is not assigned to any user.
+/// Removes a role that no user has and no binding gives.
 package struct DeleteRole: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 6)
     package var role = ""
@@ -196,11 +203,12 @@ package struct DeleteRole: AccessAction, AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard role != AccessRole.administrator else { throw .access(.builtInRole) }
-        guard state.access.roles[role] != nil else { throw .access(.roleNotFound(role)) }
+        guard let old = state.access.roles[role] else { throw .access(.roleNotFound(role)) }
+        try state.requireNoBinding(toRole: role)
         // Report the first user by name, so that all replicas produce the same outcome.
         let user = state.access.users.values.filter { $0.roles.contains(role) }.map(\.name).min()
         if let user { throw .access(.roleInUse(role, by: user)) }
-        state.removeRole(role)
+        state.deleteRole(old)
         state.recordAccessChange()
         return AccessChange { $0.name = role }
     }
@@ -221,7 +229,10 @@ extension Keyspace {
 
     mutating func setUser(_ name: String, _ change: (inout AccessUser) -> Void) {
         var user = access.users[name] ?? AccessUser()
-        if user.name.isEmpty { (user.name, user.createdAt) = (name, lastTime) }
+        if user.name.isEmpty {
+            (user.name, user.createdAt) = (name, lastTime)
+            assumeForgottenRemoval(of: name)
+        }
         let old = user.password
         change(&user)
         if user.password != old { user.passwordVersion = coordination.nextNumber() }

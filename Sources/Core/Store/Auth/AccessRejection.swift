@@ -21,6 +21,8 @@ public enum AccessRejection: Error, Sendable, Equatable {
     case tokenNotFound(String)
     /// The role is still assigned to a user.
     case roleInUse(String, by: String)
+    /// A binding still gives the role to a group.
+    case roleInBinding(String, binding: String)
     /// The built-in `admin` role cannot be changed.
     case builtInRole
     /// The change would lock out all administrators.
@@ -46,6 +48,7 @@ extension AccessRejection: BinaryCodable {
         case .alreadyBootstrapped, .notBootstrapped, .roleInUse, .builtInRole, .lastAdministrator,
             .unsupportedByCluster:
             .conflict
+        case .roleInBinding: .conflict
         case .tooMany, .overQuota, .overQuotaShare: .full
         case .identity(let reason, _):
             reason == .issuerNotFound || reason == .bindingNotFound ? .notFound : .conflict
@@ -63,6 +66,7 @@ extension AccessRejection: BinaryCodable {
         case .roleNotFound(let name): writer.tagged(6, name)
         case .tokenNotFound(let id): writer.tagged(7, id)
         case .roleInUse(let role, let user): writer.tagged(8, role, user)
+        case .roleInBinding(let role, let binding): writer.tagged(200, role, binding)
         case .builtInRole: writer.byte(9)
         case .identity(let reason, let name): writer.tagged(30, reason, name)
         case .lastAdministrator: writer.byte(10)
@@ -86,6 +90,7 @@ extension AccessRejection: BinaryCodable {
         case 6: self = .roleNotFound(try reader.next())
         case 7: self = .tokenNotFound(try reader.next())
         case 8: self = .roleInUse(try reader.next(), by: try reader.next())
+        case 200: self = .roleInBinding(try reader.next(), binding: try reader.next())
         case 9: self = .builtInRole
         case 10: self = .lastAdministrator
         case 11: self = .tooMany(try reader.next())

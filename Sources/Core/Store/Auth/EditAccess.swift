@@ -74,7 +74,8 @@ package struct EditAccess: Action {
         case .enable, .disable: return .done
         case .addUser:
             guard state.access.users[user] == nil else { return .userExists }
-            guard state.access.users.count < Limits.users else { throw .access(.tooMany(Limits.users)) }
+            if let rejection = state.rejectionOfNewUser(of: nil) { throw .access(rejection) }
+            state.makeRoom(forUserOf: nil)
             state.setUser(user) { $0.password = password }
             return .done
         case .addRole:
@@ -92,8 +93,10 @@ package struct EditAccess: Action {
 
     private func editUser(_ state: inout Keyspace) throws(Rejection) -> Status {
         guard let roles = state.access.users[user]?.roles else { throw .access(.userNotFound(user)) }
+        if kind == .grantRole || kind == .revokeRole { try state.checkRolesMayChange(of: user) }
         switch kind {
         case .deleteUser:
+            try state.checkMayRemove(user)
             state.removeUser(user)
             state.revokeTokens(state.access.tokens.ids(of: user))
         case .setPassword:
@@ -112,10 +115,11 @@ package struct EditAccess: Action {
     private func editRole(_ state: inout Keyspace) throws(Rejection) -> Status {
         guard var edited = state.access.roles[role] else { throw .access(.roleNotFound(role)) }
         if kind == .deleteRole {
+            try state.requireNoBinding(toRole: role)
+            state.deleteRole(edited)
             for user in state.access.users.values where user.roles.contains(where: isDeleted) {
                 state.setUser(user.name) { $0.roles.removeAll(where: isDeleted) }
             }
-            state.removeRole(role)
             return .done
         }
         guard let grant else { throw .malformedCommand }

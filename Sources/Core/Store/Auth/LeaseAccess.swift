@@ -92,7 +92,7 @@ extension Keyspace {
             return [Lease.isGenerated(id) ? RequiredPermission(permission, .leases, .some) : byID]
         }
         let owner = coordination.owner(ofLease: id)
-        let isOwn = owner == authorizer.principal.user
+        let isOwn = owner == authorizer.owner
         // A permission on the lease's id is enough if the caller owns the lease, or if the lease has no
         // recorded owner (it predates owner tracking or authentication).
         if isOwn || owner == nil && !lease.isPrivate, authorizer.allows(byID) { return [byID] }

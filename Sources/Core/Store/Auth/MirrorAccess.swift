@@ -12,6 +12,7 @@ private enum AccessUpdate: BinaryCodable {
     case limits(RateLimits)
     case removal(RowKind, String)
     case revokedLogins(String, RevokedLogins)
+    case removedUser(String, RemovedUser)
 
     func encode(into writer: inout ByteWriter) {
         switch self {
@@ -21,6 +22,7 @@ private enum AccessUpdate: BinaryCodable {
         case .limits(let limits): writer.tagged(4, limits)
         case .removal(let kind, let name): writer.tagged(5, kind.rawValue, name)
         case .revokedLogins(let user, let logins): writer.tagged(6, user, logins)
+        case .removedUser(let user, let removal): writer.tagged(200, user, removal)
         }
     }
 
@@ -34,6 +36,7 @@ private enum AccessUpdate: BinaryCodable {
             guard let kind = RowKind(rawValue: try reader.byte()) else { throw .malformed }
             self = .removal(kind, try reader.next())
         case 6: self = .revokedLogins(try reader.next(), try reader.next())
+        case 200: self = .removedUser(try reader.next(), try reader.next())
         default: throw .malformed
         }
     }
@@ -52,6 +55,7 @@ private struct Projection {
     var tokens: [String: AccessToken] = [:]
     var limits: [String: RateLimits] = [:]
     var revokedLogins: [String: RevokedLogins] = [:]
+    var removedUsers: [String: RemovedUser] = [:]
 
     init(ofUsersIn namespace: String, _ root: Access, only names: Set<String>?, copied: [String: AccessToken])
     {
@@ -62,11 +66,13 @@ private struct Projection {
         limits[RateLimits.defaultUser] = root.limits[RateLimits.defaultUser]
         // Logins that an earlier release copied stay, because commands in flight name them.
         var ids: [String] = copied.values.filter(\.isPlainLogin).map(\.id)
-        for (name, user) in root.users.only(names) where user.roles.contains(where: applies) {
+        for (name, user) in root.users.only(names)
+        where user.roles.contains(where: applies) && !root.isSuspended(name) {
             users[name] = user.withoutPassword
             users[name]?.roles = user.roles.filter(applies)
             limits[name] = root.limits[name]
             revokedLogins[name] = root.revokedLogins[name]
+            removedUsers[name] = root.removedUsers[name]
             ids += root.tokens.explicitIDs(of: name)
         }
         for id in ids {
@@ -130,6 +136,8 @@ package struct MirrorAccess: AccessAction {
         let copied: [String: AccessToken] = owned.map(tokensByID) ?? copy.tokens.byID
         let wanted: Projection = Projection(ofUsersIn: namespace, root, only: changed, copied: copied)
         compare(.role, wanted.roles, copy.roles) { .role($1) }
+        // Before the users, so that a partial copy never has a new user in the old generation.
+        compare(.removedUser, wanted.removedUsers, copy.removedUsers.only(changed)) { .removedUser($0, $1) }
         compare(.user, wanted.users, copy.users.only(changed)) { .user($1) }
         compare(.revokedLogins, wanted.revokedLogins, copy.revokedLogins.only(changed)) {
             .revokedLogins($0, $1)
@@ -188,7 +196,9 @@ extension Access {
         guard let user = users[principal.user], permissions(of: principal, at: time) != nil else {
             return principal
         }
-        guard let copied = copy.users[user.name] else {
+        // The copy may still have an earlier user of the same name.
+        guard let copied = copy.users[user.name], copy.generation(of: user.name) >= generation(of: user.name)
+        else {
             principal.attestation = .foreignUser
             return principal
         }
@@ -208,7 +218,9 @@ extension Access {
         let required: RequiredPermission = RequiredPermission(.admin, .cluster)
         guard namespace != Namespace.defaultName else { return try caller.require(required) }
         var copy: Access = self
-        copy.roles = roles.mapValues { $0.projected(to: namespace) }
+        // The administrator of a deleted namespace may restore it.
+        for (name, grants) in suspendedGrants { copy.roles[name]?.grants += grants }
+        copy.roles = copy.roles.mapValues { $0.projected(to: namespace) }
         if let id = caller.principal.token { copy.tokens[id] = tokens[id]?.projected(to: namespace) }
         guard copy.authorizer(caller.principal, at: time).allows(required) else {
             throw .denied(user: caller.principal.user, .admin, .cluster, name: Array(namespace.utf8))
@@ -224,7 +236,9 @@ extension Keyspace {
         case .token(let token): set(token)
         case .limits(let limits): set(limits)
         case .removal(.role, let name): removeRole(name)
-        case .removal(.user, let name): removeUser(name)
+        case .removal(.user, let name): dropUser(name)
+        case .removedUser(let user, let removal): setRemoval(removal, of: user)
+        case .removal(.removedUser, let user): setRemoval(nil, of: user)
         case .removal(.token, let id): removeToken(id)
         case .removal(.rateLimits, let name): removeLimits(of: name)
         case .revokedLogins(let user, let logins): setRevokedLogins(logins, of: user)

@@ -1,8 +1,8 @@
 package import Primitives
 
 // A request id consists of a time and a counter, so it can be guessed. To keep users from looking up each
-// other's requests, the id also contains a hash of the sending user's name. Any node can compare that hash
-// with the caller's name without storing anything.
+// other's requests, the id also contains a hash of the sender's `Authorizer.owner`. Any node can compare
+// that hash with the caller's without storing anything.
 
 extension RequestID {
     /// Returns the hash of a user name that is embedded in request ids. Changing this function would make
@@ -23,7 +23,7 @@ extension Keyspace {
     /// Returns the reason that the calling user may not see a request's outcome, or nil if that is allowed.
     package func readerDenial(ofRequest request: RequestReference) -> AccessRejection? {
         guard case .id(let id) = request, let authorizer = authorizedReader?.authorizer,
-            !id.wasSent(by: authorizer.principal.user)
+            !id.wasSent(by: authorizer.owner)
         else { return nil }
         return authorizer.rejection(of: [RequiredPermission(.read, .requests)])
     }

@@ -21,6 +21,9 @@ package final class ResolvedPrincipal: Sendable {
     /// principal.
     package let passwordVersion: UInt64?
 
+    /// The generation of the user's name, also if a namespace has no copy of the user.
+    package let generation: UInt64
+
     /// The hash of the user's name that is embedded in the ids of the user's requests.
     let requestTag: UInt64
 
@@ -37,9 +40,10 @@ package final class ResolvedPrincipal: Sendable {
         self.token = token
         self.user = user
         authorizer = access.authorizer(principal, at: time, rules: rules)
+        generation = max(authorizer.generation, root?.generation(of: principal.user) ?? 0)
         text = principal.text
         version = access.version
-        requestTag = RequestID.tag(of: principal.user)
+        requestTag = RequestID.tag(of: authorizer.owner)
         expiresAt = token?.expiresAt
         passwordVersion =
             principal.token == nil ? (access.users[principal.user] ?? user)?.passwordVersion : nil

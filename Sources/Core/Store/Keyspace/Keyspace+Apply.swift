@@ -59,7 +59,7 @@ extension Keyspace {
             // permission when it retries.
             outcome = .rejected(denial)
         } else if idempotencyKey != nil || coordination.outcomes.count > 0 {
-            let principal = sender?.principal.user ?? ""
+            let principal = sender?.authorizer.owner ?? ""
             if isPlanted(.fencesBeforeOutcomes), let rejection = rejection(of: fences) {
                 outcome = .rejected(rejection)
             } else if let known = knownOutcome(of: id, idempotencyKey, principal: principal) {

@@ -117,7 +117,7 @@ extension Keyspace {
         case .key(let key, let principal):
             // An authenticated user can look up only its own idempotency keys, whichever principal the
             // request names.
-            let row = RowKey(idempotencyKey: key, authorizedReader?.authorizer.principal.user ?? principal)
+            let row = RowKey(idempotencyKey: key, authorizedReader?.authorizer.owner ?? principal)
             guard let known = coordination.value(row, as: IdempotencyRecord.self) else {
                 return coordination.wasEvicted(row) ? .expired : .unknown
             }

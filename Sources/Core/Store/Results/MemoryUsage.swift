@@ -76,7 +76,9 @@ struct RowFootprint: Sendable, Equatable {
         case .service, .serviceInstance, .serviceTag, .instanceByID, .instanceByCheck, .instanceByNode:
             return .services
         case .user, .role, .token, .revokedLogins, .tokenLifetime, .rateLimits: return .access
+        case .removedUser, .suspendedGrants, .suspendedToken: return .access
         case .issuer, .issuerMetadata, .binding, .boundUser: return .access
+        case .suspension, .subject, .subjectUser, .subjectCutoff, .boundAccount: return .access
         default: return .other
         }
     }

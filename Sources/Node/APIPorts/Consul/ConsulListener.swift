@@ -165,6 +165,7 @@ final class ConsulListener: EventSource {
             return call.fail(ConsulError(400, "X-Forwarded-For must list IP addresses"))
         }
         do throws(Problem) {
+            try context.shared.gate.checkHost(of: request, hasCertificate: peer.certificateName != nil)
             _ = try api.allowedOrigin(of: request)
         } catch { return call.fail(ConsulError(error.code.status, error.detail)) }
         port.admit(call, from: self)
@@ -186,7 +187,8 @@ final class ConsulListener: EventSource {
         proxies.client(behind: peer.address, forwardedFor: request.fields(named: "x-forwarded-for")).map {
             ClientInfo(
                 address: $0, isEncrypted: peer.isEncrypted, certificateName: peer.certificateName,
-                isNode: peer.isNode)
+                certificateIssuedAt: peer.certificateIssuedAt,
+                isNode: peer.isNode, isRemote: peer.isRemote)
         }
     }
 
@@ -235,7 +237,7 @@ final class ConsulListener: EventSource {
 extension ConsulListener: Frontend {
     var traits: FrontendTraits { FrontendTraits() }
 
-    func obstacle(to call: ConsulCall) -> Obstacle? { port.obstacle(for: call.exposure) }
+    func obstacle(to call: ConsulCall) -> Obstacle? { port.obstacle(to: call) }
     func isOpen(_ call: ConsulCall) -> Bool { !call.isFinished }
 
     func assignConnection(of call: ConsulCall, to account: Int) -> Bool {

@@ -11,6 +11,7 @@ import PeerTransport
 import Primitives
 import ReplicaRuntime
 import Store
+import TLS
 
 /// One request to a namespace's replicas. It tries again only if Parley itself has refused the request, if
 /// the request was never sent, or if the replicas apply it once however often it arrives.
@@ -69,7 +70,8 @@ final class RelayCall {
         let api = client.root.responder.api
         (self.client, name, startedAt) = (client, namespace.name, client.now)
         owner = client.owner(of: handle, in: namespace.name)
-        let info: ConnectionInfo = client.root.transport.connectionInfo(of: handle)
+        var info: ConnectionInfo = client.root.transport.connectionInfo(of: handle)
+        if client.root.level < .datedCertificates { info.certificate?.issuedAt = nil }
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
             hold: hold)

@@ -46,6 +46,7 @@ package struct RelayMessage {
         package var group: GroupID
         /// The version of the permissions that the relaying node has.
         package var accessVersion: UInt64
+        /// A certificate's time of issue needs the format level ``FormatLevel/datedCertificates``.
         package var client: ConnectionInfo
         /// The hold that the request continues.
         package var hold: HoldDescriptor?
@@ -86,6 +87,8 @@ extension RelayMessage {
     private static let plainVersion: UInt8 = 1
     /// Adds `isMonitored` and `write`.
     private static let extendedVersion: UInt8 = 2
+    /// In place of the Boolean before a certificate, it adds the time of issue.
+    private static let datedCertificate: UInt8 = 2
     private static let maxFields = 1_024
 
     package func encode() -> [UInt8] {
@@ -99,10 +102,12 @@ extension RelayMessage {
         writer.varint(content.accessVersion)
         writer.string(content.client.address)
         writer.bool(content.client.isEncrypted)
-        writer.bool(content.client.certificate != nil)
+        let issuedAt: WallTime? = content.client.certificate?.issuedAt
+        writer.byte(issuedAt != nil ? Self.datedCertificate : content.client.certificate != nil ? 1 : 0)
         if let certificate = content.client.certificate {
             writer.string(certificate.name)
             writer.bool(certificate.isNode)
+            if let issuedAt { writer.signed(issuedAt.milliseconds) }
         }
         writer.string(content.hold?.encoded ?? "")
         if isExtended { writer.bool(content.write != nil) }
@@ -141,9 +146,14 @@ extension RelayMessage {
     {
         let (group, accessVersion) = (GroupID(try reader.varint()), try reader.varint())
         var client = ConnectionInfo(address: try reader.string())
+        client.isRemote = !client.address.isEmpty && !CheckTarget.isLoopback(client.address)
         client.isEncrypted = try reader.bool()
-        if try reader.bool() {
-            client.certificate = ClientCertificate(name: try reader.string(), isNode: try reader.bool())
+        let form: UInt8 = try reader.byte()
+        guard form <= datedCertificate else { throw .malformed }
+        if form > 0 {
+            client.certificate = ClientCertificate(
+                name: try reader.string(), isNode: try reader.bool(),
+                issuedAt: form == datedCertificate ? WallTime(milliseconds: try reader.signed()) : nil)
         }
         let hold = HoldDescriptor(encoded: try reader.string())
         var write: Write?

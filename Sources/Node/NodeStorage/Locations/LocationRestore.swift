@@ -87,6 +87,9 @@ private struct LocationRestore {
             [total = rootFiles.bytes] in
             progress("\(Namespace.defaultName): read", $0, total)
         }
+        if time != .latest, root.keyspace.access.isBootstrapped {
+            try keepLaterRevocations(of: history, in: &root)
+        }
         let jobs: [RestoreJob] = root.keyspace.restoreJobs
         var namespaces: NamespaceRestore = try NamespaceRestore(&root, options, configuration, memberList)
         let entries: [Namespace] = root.keyspace.namespaces().filter {
@@ -117,6 +120,22 @@ private struct LocationRestore {
         try write(stores, to: &namespaces, &summary, progress)
         try namespaces.finish(root: &root, progress)
         return summary
+    }
+
+    private func keepLaterRevocations(of history: BackupHistory, in root: inout LoadedBackup)
+        throws(BackupReadError)
+    {
+        do throws(BackupReadError) {
+            let end: RestoreTime = try RestorableSpan(of: history, in: index.files).nearest(to: .latest)
+            let files: StoreSelection = try StoreSelection(history, at: end, in: index.files)
+            let latest: Keyspace = try files.load(progress: { _ in true }).keyspace
+            if latest.appliedIndex > root.keyspace.appliedIndex { root.keepRevocations(of: latest.access) }
+        } catch {
+            // Damage after the time may be why it was chosen.
+            guard error.affectsOneFile else { throw error }
+            root.summary.warnings.append(
+                "the later files can't be read, so revoke again what was revoked after \(time): \(error)")
+        }
     }
 
     private func write(

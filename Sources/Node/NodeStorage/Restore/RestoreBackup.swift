@@ -86,6 +86,10 @@ package func restoreBackup(
             var reader: BackupReader = try openBackup(path, identities, progress)
             var root: LoadedBackup = try reader.load()
             try root.move(to: point, from: path, changes: options.changes, completeUntil: reader.archivedAt)
+            if options.time ?? .latest != .latest, root.keyspace.access.isBootstrapped {
+                root.keepRevocations(
+                    of: root.latestAccess(after: path, changes: options.changes, identities: identities))
+            }
             var namespaces: NamespaceRestore = try NamespaceRestore(&root, options, configuration, memberList)
             try namespaces.place(&root)
             var summary: BackupSummary = root.summary

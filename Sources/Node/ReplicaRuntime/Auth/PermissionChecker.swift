@@ -69,7 +69,7 @@ package final class PermissionChecker: LoopComponent {
     func sign(_ write: inout Write, on handle: RequestHandle?) {
         if let handle, let known = inFlight.caller(on: handle) {
             write.principal = known.text
-            write.operation = write.operation.scoped(by: known.principal)
+            write.operation = write.operation.scoped(by: known)
         } else if handle == nil {
             write.principal = Principal.node.text
         }
@@ -114,6 +114,9 @@ package final class PermissionChecker: LoopComponent {
 
     /// The user that sent the request in flight on a connection; nil while authentication is off.
     package func user(on handle: RequestHandle) -> String? { inFlight.caller(on: handle)?.principal.user }
+
+    /// Like ``user(on:)``, but different for each user that has had the name.
+    package func owner(on handle: RequestHandle) -> String? { inFlight.caller(on: handle)?.authorizer.owner }
 
     /// Returns an authorizer with the caller's current permissions; nil while authentication is off. An
     /// anonymous request that began before authentication was enabled gets no permissions.

@@ -85,7 +85,7 @@ final class CoordinationHandler: EnvironmentAccess {
             let (record, deliveries) = responder.api.record(
                 of: plan, id: id, outcome: outcome, at: wall)
         {
-            outbox?.add(record, deliveries, by: permissions.user(on: handle))
+            outbox?.add(record, deliveries, by: permissions.owner(on: handle))
             if message.wait != nil { return longPolls.awaitDelivery(of: id, message, on: handle) }
         }
         switch grants.check(outcome, of: plan, on: handle, mayHaveEnded: mayHaveEnded) {

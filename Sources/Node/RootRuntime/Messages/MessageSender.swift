@@ -67,7 +67,7 @@ final class MessageSender: EnvironmentAccess {
     /// Sends a message. If a recipient is unknown, the node first catches up with the leader, unless it has
     /// just done so (`isCurrent`).
     func send(_ plan: MessagePlan, on handle: RequestHandle, isCurrent: Bool) {
-        let user = permissions.user(on: handle)
+        let user = permissions.owner(on: handle)
         if let record = plan.idempotencyKey.flatMap({ outbox.record(under: $0.key, by: user) }) {
             return respondToRetry(plan, record, on: handle)
         }
@@ -109,7 +109,7 @@ final class MessageSender: EnvironmentAccess {
     func send(
         _ plans: [MessagePlan], _ traits: RequestTraits, on handle: RequestHandle, isCurrent: Bool
     ) {
-        let user = permissions.user(on: handle)
+        let user = permissions.owner(on: handle)
         let known = plans.map { plan in plan.idempotencyKey.flatMap { outbox.record(under: $0.key, by: user) }
         }
         if let index = plans.indices.first(where: {
@@ -278,7 +278,7 @@ final class MessageSender: EnvironmentAccess {
     /// its recipients.
     private func readableRecord(_ id: RequestID, on handle: RequestHandle) -> MessageRecord? {
         guard let record = outbox.record(id) else { return nil }
-        let isOwn = record.user == permissions.user(on: handle)
+        let isOwn = record.user == permissions.owner(on: handle)
         let isReadable = record.recipients.allSatisfy { recipient in
             permissions.allows(RequiredPermission(.read, .participants, recipient.inbox), on: handle)
                 || isOwn

@@ -115,7 +115,7 @@ final class ParticipantHandler: EnvironmentAccess {
         // Ignoring errors is safe: `post` fails only for a message that must fit in one datagram, and a step
         // sends only reliable messages, which have no such limit.
         outcome.sent = step.messages.compactMap {
-            try? messageSender.post($0, by: permissions.user(on: handle), trace, outcome.stamp).id
+            try? messageSender.post($0, by: permissions.owner(on: handle), trace, outcome.stamp).id
         }
         if let state = step.state {
             _ = inboxes.publish(ParticipantState(json: state, time: wall, stamp: outcome.stamp), of: name)

@@ -6,6 +6,7 @@ extension ProblemCode {
         switch violation {
         case .unencrypted: self = .encryptionNeeded
         case .noCertificate: self = .certificateNeeded
+        case .remote: self = .localOnly
         case .undecided: self = .noLeader
         }
     }
@@ -53,7 +54,13 @@ extension HTTPAPI {
         case .noAdministrator: return Problem(.noAdministrator)
         case .noCredentials: reason = "the request has no credentials"
         case .unknownCertificate:
-            reason = "the request has no token, and its client certificate does not name a user"
+            reason =
+                "the request has no token, and its client certificate does not name a user, or names one "
+                + "that logs in through an issuer"
+        case .certificateOfRemovedUser:
+            reason =
+                "the client certificate was issued before an earlier user of its name was removed; issue a "
+                + "new one"
         case .malformed:
             reason =
                 "the Authorization header must hold a Bearer token of the form parley-ID-SECRET, or Basic "

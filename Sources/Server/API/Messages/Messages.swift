@@ -128,7 +128,7 @@ public struct MessageRecord: Sendable, Equatable {
     public var stamp = Stamp()
     /// The idempotency key, if any.
     public var idempotencyKey: IdempotencyKey?
-    /// The user that sent the message; nil without authentication.
+    /// The sender, as the owner of requests; nil without authentication.
     public var user: String?
     /// The status for each recipient.
     public var recipients: [Recipient] = []

@@ -49,24 +49,10 @@ extension RouteEntry {
 
     private static func place(_ name: String, _ method: HTTP.Method) -> RouteEntry {
         write(name, method, "/ns/{namespace}", .of(PutNamespace.self)) { (reply: Reply<PutNamespace>) in
-            .warning(
-                warning(ofInherited: reply.output.remainingGrants),
-                .json(reply.output.isNew ? 201 : 200) {
-                    NamespaceWriter().write(reply.output.shards, to: &$0)
-                })
+            .json(reply.output.isNew ? 201 : 200) { NamespaceWriter().write(reply.output.shards, to: &$0) }
         } _: { api, request throws(Problem) in
             try placement(request, api, isUpdate: method == .patch)
         }
-    }
-
-    private static let maxNamedHolders: Int = 10
-
-    private static func warning(ofInherited grants: [RemainingGrant]) -> String? {
-        guard !grants.isEmpty else { return nil }
-        let holders: Set<String> = Set(grants.map { "\($0.isToken ? "token" : "role") \($0.holder)" })
-        let names: String = holders.sorted().prefix(maxNamedHolders).joined(separator: ", ")
-        let rest: String = holders.count > maxNamedHolders ? " and others" : ""
-        return "grants on an earlier namespace of this name apply to this one: review \(names)\(rest)"
     }
 
     private static func placement(_ request: RequestContext, _ api: HTTPAPI, isUpdate: Bool)

@@ -173,10 +173,11 @@ extension ProblemCode {
             .roleInUse, "role_in_use", 409, "Role in use",
             cause:
                 """
-                The role is still assigned to a user, named in the response field user; or it is the \
-                built-in role admin, which cannot be changed.
+                The role is still assigned to a user, named in the response field user, or to a group in \
+                a binding; or it is the built-in role admin, which cannot be changed.
                 """,
-            remedy: "Remove the role from its users first.", example: "curl -X DELETE $P/auth/roles/admin"),
+            remedy: "Remove the role from its users and bindings first.",
+            example: "curl -X DELETE $P/auth/roles/admin"),
         entry(
             .lastAdministrator, "last_administrator", 409, "Last administrator",
             cause: "The change would leave no user with the role admin and a password or non-expiring "
@@ -285,7 +286,7 @@ extension ProblemCode {
             example: "curl -X PUT '$P/kv/a?forward=never' -d 1"),
         entry(
             .misdirectedHost, "misdirected_host", 421, "Misdirected host",
-            cause: "The Host header is not one of this node's allowed hosts.",
+            cause: "The Host header names another host, and the node has --allow-host or no authentication.",
             remedy: "Use the advertised URL, or start the node with --allow-host.",
             example: "curl -H 'Host: evil.example' $P/version"),
         entry(

@@ -70,7 +70,8 @@ extension EtcdError {
             self = .tooManyRequests
             retryAfter = exceeded.retryAfter
         case .unauthenticated(.noCredentials): self = .emptyUserName
-        case .unauthenticated(.unknownCertificate): self = .permissionDenied
+        case .unauthenticated(.unknownCertificate), .unauthenticated(.certificateOfRemovedUser):
+            self = .permissionDenied
         case .unauthenticated: self = .invalidToken
         case .denied(let rejection): self.init(rejection)
         }

@@ -146,6 +146,8 @@ package struct EtcdError: Error, Sendable, Equatable {
         case .unknownPrincipal: self = .invalidToken
         case .userNotFound: self = .userNotFound
         case .roleNotFound: self = .roleNotFound
+        case .roleInBinding(_, let binding):
+            self.init(.failedPrecondition, "the binding '\(binding)' still gives the role to a group")
         case .lastAdministrator: self = .invalidAuthManagement
         case .overQuota, .overQuotaShare: self = .noSpace
         case .tooMany(let maximum): self.init(.resourceExhausted, "the limit of \(maximum) has been reached")

@@ -31,6 +31,10 @@ final class RevocationWorkload: Workload {
             Request("DELETE /auth/tokens/\(token["id"]?.string ?? "")"),
         ])
         try await admin.retry(revocation) { $0.isSuccess || $0.status == 404 }
+        if revocation.line == "DELETE /auth/users/\(user)" {
+            // The next user of the name must not revive the token or its watch.
+            try await admin.require("PUT /auth/users/\(user)", #"{"roles":["app"]}"#)
+        }
         // Only `default` orders the revocation before the write.
         let isOrdered: Bool = access.namespace.isEmpty
         let revokedAt: Instant = scheduler.now

@@ -50,7 +50,7 @@ package struct GrantLease: LeaseAction {
         }
         guard state.hasCapacity else { throw .coordination(.full) }
         let lease = state.grantLease(terms, isPrivate: false)
-        let user = state.sender?.principal.user
+        let user = state.sender?.authorizer.owner
         state.coordination.setOwner(user, ofLease: lease.id)
         return .granted(lease)
     }

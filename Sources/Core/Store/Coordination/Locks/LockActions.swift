@@ -53,7 +53,7 @@ package struct AcquireLock: LockAction {
             }
         }
         guard state.hasCapacity else { throw .coordination(.full) }
-        let (row, user, time) = (stored ?? LockRow(), state.sender?.principal.user, state.lastTime)
+        let (row, user, time) = (stored ?? LockRow(), state.sender?.authorizer.owner, state.lastTime)
         var isFirst = row.waiters == 0
         if isPlanted(.readerOvertakes), request.mode == .read { isFirst = true }
         if isFirst, row.admits(lock.kind, request.mode, permits: request.permits),

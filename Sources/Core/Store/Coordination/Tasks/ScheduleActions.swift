@@ -36,6 +36,7 @@ package struct PutSchedule: TaskAction {
         (schedule.plan, schedule.next) = (plan, next)
         if state.rules.recordsScheduleOwners {
             schedule.owner = state.access.isEnabled ? state.sender?.principal.user : nil
+            schedule.ownerGeneration = schedule.owner.map(state.access.generation(of:)) ?? 0
         }
         state.coordination.set(schedule)
         state.coordination.armSchedules(at: time)

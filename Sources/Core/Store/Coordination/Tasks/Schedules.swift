@@ -55,6 +55,8 @@ public struct Schedule: Sendable, Equatable {
     public internal(set) var isPaused: Bool = false
     /// The user that last defined the schedule, whose permissions each run needs; nil without authentication.
     package internal(set) var owner: String?
+    /// Keeps a later user of the owner's name from authorizing the runs.
+    var ownerGeneration: UInt64 = 0
 }
 
 extension Limits {
@@ -196,7 +198,8 @@ extension Keyspace {
     package func isAuthorized(_ schedule: Schedule) -> Bool {
         guard access.isEnabled, let owner = schedule.owner else { return true }
         let user: Authorizer = access.authorizer(Principal(user: owner), at: lastTime, rules: rules)
-        return user.allows(RequiredPermission(.write, .schedules, schedule.name))
+        return user.generation == schedule.ownerGeneration
+            && user.allows(RequiredPermission(.write, .schedules, schedule.name))
             && user.allows(AddTask(schedule.plan.task).permission)
     }
 
@@ -245,13 +248,14 @@ extension Schedule: BinaryCodable {
     private static let lastFlag: UInt8 = 1
     private static let pausedFlag: UInt8 = 2
     private static let ownerFlag: UInt8 = 4
+    private static let generationFlag: UInt8 = 8
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         name = try reader.string()
         plan = try SchedulePlan(reading: &reader)
         next = WallTime(milliseconds: try reader.signed())
         let flags: UInt8 = try reader.byte()
-        guard flags <= Self.lastFlag | Self.pausedFlag | Self.ownerFlag else { throw .malformed }
+        guard flags < Self.generationFlag << 1 else { throw .malformed }
         isPaused = flags & Self.pausedFlag != 0
         if flags & Self.lastFlag != 0 {
             last = Added(
@@ -259,6 +263,7 @@ extension Schedule: BinaryCodable {
         }
         skipped = try reader.varint()
         if flags & Self.ownerFlag != 0 { owner = try reader.string() }
+        if flags & Self.generationFlag != 0 { ownerGeneration = try reader.varint() }
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -268,6 +273,7 @@ extension Schedule: BinaryCodable {
         var flags: UInt8 = last == nil ? 0 : Self.lastFlag
         if isPaused { flags |= Self.pausedFlag }
         if owner != nil { flags |= Self.ownerFlag }
+        if ownerGeneration != 0 { flags |= Self.generationFlag }
         writer.byte(flags)
         if let last {
             last.task.encode(into: &writer)
@@ -275,6 +281,7 @@ extension Schedule: BinaryCodable {
         }
         writer.varint(skipped)
         if let owner { writer.string(owner) }
+        if ownerGeneration != 0 { writer.varint(ownerGeneration) }
     }
 }
 
