@@ -1,4 +1,4 @@
-// Tests that cross-site requests and DNS rebinding are blocked, and that allowed origins are accepted.
+// Tests that cross-site requests are blocked, and that allowed origins are accepted.
 
 import API
 import HTTP
@@ -6,11 +6,10 @@ import JSON
 import Primitives
 import Testing
 
-@Suite struct `Origins and hosts` {
-    private func api(cors: [String] = [], hosts: [String] = []) -> HTTPAPI {
+@Suite struct Origins {
+    private func api(cors: [String] = []) -> HTTPAPI {
         var settings = settings
         settings.corsOrigins = cors
-        settings.allowedHosts = hosts
         return HTTPAPI(settings: settings)
     }
 
@@ -77,20 +76,6 @@ import Testing
         let denied = try #require(answer(api().plan(for: request(.options, "/kv/a", fields))))
         #expect(denied.fieldText("Access-Control-Allow-Origin") == nil)
         #expect(denied.fieldText("Access-Control-Allow-Methods") == nil)
-    }
-
-    @Test(arguments: [
-        ("n2.example:7070", true), ("N2.example", true), ("localhost:7070", true), ("127.0.0.1:7070", true),
-        ("[::1]:7070", true), ("db.internal", true), ("evil.example", false),
-        ("127.0.0.1.evil.example", false),
-        ("localhost.evil.example:7070", false), ("", false), ("256.0.0.1", false),
-    ])
-    func `with a host allowlist, other Host headers return 421`(_ host: String, _ isAllowed: Bool) throws {
-        let request = HTTP.Request(method: .get, target: "/version", fields: [("Host", host)])
-        let response = try #require(answer(api(hosts: ["db.internal"]).plan(for: request)))
-        #expect(response.status == (isAllowed ? 200 : 421))
-        if !isAllowed { #expect(response.code == "misdirected_host") }
-        #expect(answer(api().plan(for: request))?.status == 200)
     }
 
     @Test func `control characters are escaped in response headers`() throws {

@@ -168,6 +168,16 @@ import Testing
         #expect(node.admission.isAuthEnabled == nil)
     }
 
+    @Test func `another machine is refused once the node learns that authentication is off`() {
+        let open: TestCall = node.send(isRemote: true)
+        let waiting: TestCall = node.send(isRemote: true) { $0.credentials = .none }
+        #expect(open.outcome == "served" && waiting.outcome == "waiting")
+        node.keyspace.access.isEnabled = false
+        node.finishReads()
+        #expect(waiting.outcome == "transport" && node.send(isRemote: true).outcome == "transport")
+        #expect(node.admission.reauthorize(open) != nil && node.send().outcome == "served")
+    }
+
     @Test func `an open call ends with its permission or its token`() {
         node.setRoles([AccessRole.administrator])
         let writer: TestCall = node.send { $0.permissions = write }

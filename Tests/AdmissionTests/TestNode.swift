@@ -42,7 +42,8 @@ final class TestNode: AdmissionHost, Frontend {
     private var reads: [((any Error)?) -> Void] = []
     private var isPasswordVerified: Bool = false
     private(set) lazy var admission: AdmissionControl = AdmissionControl(
-        host: self, policy: TransportPolicy(requiresEncryption: true), limiter: RateLimiter(),
+        host: self, policy: TransportPolicy(requiresEncryption: true, isConfined: true),
+        limiter: RateLimiter(),
         scheduler: scheduler.calls)
 
     init() {
@@ -69,10 +70,12 @@ final class TestNode: AdmissionHost, Frontend {
     }
 
     func send(
-        isEncrypted: Bool = true, isScarce: Bool = false, _ configure: (TestCall) -> Void = { _ in }
+        isEncrypted: Bool = true, isScarce: Bool = false, isRemote: Bool = false,
+        _ configure: (TestCall) -> Void = { _ in }
     ) -> TestCall {
         let call: TestCall = TestCall(
-            client: ClientInfo(address: "192.0.2.1", isEncrypted: isEncrypted, isScarce: isScarce))
+            client: ClientInfo(
+                address: "192.0.2.1", isEncrypted: isEncrypted, isScarce: isScarce, isRemote: isRemote))
         configure(call)
         admission.admit(call, from: self)
         return call

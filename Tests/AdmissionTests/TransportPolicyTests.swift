@@ -6,9 +6,12 @@ import Testing
 
     @Test func `a missing certificate is a final error only if authentication is known to be off`() {
         let violations = [true, false, nil].map {
-            policy.violation(isEncrypted: true, hasCertificate: false, isAuthEnabled: $0)
+            policy.violation(
+                isEncrypted: true, hasCertificate: false, isRemote: true, isAuthEnabled: $0)
         }
         #expect(violations == [nil, .noCertificate, .undecided])
-        #expect(policy.violation(isEncrypted: true, hasCertificate: true, isAuthEnabled: nil) == nil)
+        #expect(
+            policy.violation(isEncrypted: true, hasCertificate: true, isRemote: true, isAuthEnabled: nil)
+                == nil)
     }
 }

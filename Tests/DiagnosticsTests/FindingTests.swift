@@ -125,6 +125,11 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
             CertificateStats(.crl, file: "ca", expiry: ago(day * -2), warningTime: ago(day)),
             [.certificateEnds]
         ),
+        (ClusterCertificateStats(authorities: ["a"], failure: nil, expiry: ago(day * -20)), []),
+        (
+            ClusterCertificateStats(authorities: ["a", "b"], failure: "empty", expiry: ago(day * -9)),
+            [.certificateInvalid, .secretRotating]
+        ),
         (IgnoredCRLStats(reason: "the CRL in ca.crt is ignored"), [.certificateInvalid]),
         (InvalidCertificateStats(reason: "n1.crt has expired", isInUse: false), [.certificateInvalid]),
         (backup(nil, age: minute), []),
@@ -214,6 +219,12 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         ),
         (namespace { $0.localFailure = ("it is damaged", "/data/groups/2-1") }, [.namespaceDegraded]),
         (IssuerStats(issuer: "k8s", failure: "status 503"), [.issuerUnavailable]),
+        (IssuerQuotaStats(issuer: "ci", users: 90, active: 90, quota: 100), [.issuerFull]),
+        (IssuerQuotaStats(issuer: "ci", users: 89, active: 89, quota: 100), []),
+        (ExposureStats(addresses: [":7071"], .servesAnyone), [.insecureAllowed]),
+        (ExposureStats(addresses: [":7071"], .servesPlainText), [.insecureAllowed]),
+        (ExposureStats(addresses: [":7071"], .servesUsers), [.insecureAllowed]),
+        (ExposureStats(addresses: [":7071"], .servesNobody), [.localOnly]),
         (UnpublishedDNSStats(address: ":8600"), [.dnsUnpublished]),
         (ServiceStats(name: "web", instances: 2, critical: 1), []),
         (ServiceStats(name: "web", instances: 2, critical: 2), [.serviceDown]),

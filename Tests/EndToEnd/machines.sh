@@ -41,7 +41,7 @@ start() { # start NODE
     local on=()
     [ "$1" != 3 ] || on=(nsenter -n -t "${PID[machine]}" "${THERE[@]}")
     "${on[@]}" "$PARLEY_BIN" serve --name "n$1" --listen "$(address "$1"):$((PORT + $1 - 1))" \
-        --data-dir "$WORK/n$1" --cluster "$(cluster)" </dev/null >>"$WORK/n$1.log" 2>&1 &
+        --data-dir "$WORK/n$1" --cluster "$(cluster)" --allow-insecure </dev/null >>"$WORK/n$1.log" 2>&1 &
     PID[$1]=$!
 }
 leads() { # leads NODE: whether it does, which it is asked to

@@ -15,7 +15,7 @@ set_hosts "127.0.0.1 $(hostname)"
 up() {
     setpriv --regid "6100$1" --clear-groups "$PARLEY_BIN" serve --name "n$1" --listen "192.0.2.$1:$PORT" --data-dir "$WORK/n$1" \
         --cluster "$(cluster)" --listen-consul "127.0.0.1:$((PORT + $1))" --check-networks 192.0.2.0/25,127.0.0.1 \
-        --check-ca "$WORK/certs/ca.crt" "${@:2}" </dev/null >>"$WORK/n$1.log" 2>&1 &
+        --check-ca "$WORK/certs/ca.crt" --allow-insecure "${@:2}" </dev/null >>"$WORK/n$1.log" 2>&1 &
     PID[$1]=$!
 }
 block() { nft add rule inet test out meta skgid "6100$1" ip daddr "$2" tcp dport $port "${3:-reject}"; } # block NODE ADDRESS [drop]

@@ -15,13 +15,13 @@ utf16() { python3 -c 'import sys; sys.stdout.buffer.write((sys.argv[1] + "\r\n")
 
 # A node as a chart or a settings file configures it.
 utf16 00112233445566778899aabbccddeeff >key
-PARLEY_ENABLE_FAULTS=false PARLEY_EXIT_WITH_STDIN=No PARLEY_TLS_CLIENTCA=ca.crt PARLEY_JOIN='' PARLEY_MEMORY_LIMIT=1Gi \
+PARLEY_ENABLE_FAULTS=false PARLEY_EXIT_WITH_STDIN=No PARLEY_LOGFORMAT=json PARLEY_JOIN='' PARLEY_MEMORY_LIMIT=1Gi \
     PARLEY_PORT=tcp://127.0.0.1:1 PARLEY_0_SERVICE_HOST=127.0.0.1 \
     start 1 --log-level warn --log-level ERROR --log-format json --cluster-key-file key --snapshot-log-size 512MB \
     --audit-log audit --backup-to backups --backup-every 1s
 wait_ready
 same "false turns faults off" feature_disabled "$(curl -s -X POST "$(url 1)/faults/nodes/n1/pause?for=100ms" | jq -r .code)"
-check "a misspelt variable is named, at any log level" within 5 logged 'PARLEY_TLS_CLIENTCA.*did you mean PARLEY_TLS_CLIENT_CA'
+check "a misspelt variable is named, at any log level" within 5 logged 'PARLEY_LOGFORMAT.*did you mean PARLEY_LOG_FORMAT'
 check "so is an empty one" logged 'PARLEY_JOIN is empty'
 check "and a repeated option" logged '--log-level is given 2 times'
 same "service links are not, and the warnings are JSON" 3 "$(jq -s 'map(select(.level == "warning")) | length' n1.log)"

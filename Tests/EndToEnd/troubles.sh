@@ -6,10 +6,11 @@
 . "$(dirname "$0")/browser.sh"
 trap 'code=$?; exec {BROWSER[1]}>&-; unmount "$code"' EXIT
 
-doctor() { "$PARLEY_BIN" doctor --endpoints "$1" 2>/dev/null || true; }
+# The nodes are open to other machines, which is always reported.
+doctor() { { "$PARLEY_BIN" doctor --endpoints "$1" 2>/dev/null || true; } | sed '/(insecure_allowed)$/,/^    \$/d; /^$/d'; }
 # The first finding ends with its command.
 begins() { doctor "$1" >"$WORK/told"; sed '/^    \$/q' "$WORK/told" | tr '\n' ' ' | grep -qE "^[a-z]+: .*$2.*    \\$ $3"; }
-is_well() { [ "$(doctor "$1")" = "Nothing is wrong." ]; }
+is_well() { get "$1/doctor" | json_holds '([.findings[].code] | unique) == ["insecure_allowed"] and (.unknown | length) == 0'; }
 planted=0
 # told URL TROUBLE WORDS COMMAND: as the first thing, by the doctor and on the page; words and command are expressions of grep -E
 told() {
@@ -18,7 +19,8 @@ told() {
     [ -z "${KEEP:-}" ] || { mkdir -p "$KEEP"; cp "$WORK/told" "$KEEP/$planted.txt"; echo "$planted: $2" >>"$KEEP/truth.txt"; }
     page go about:blank
     page go "$1/ui/"
-    check "the page says so, too" page until "/$3.*$4/.test(all('.findings li')[0].textContent)"
+    local first="all('.findings li').map((item) => item.textContent).find((text) => !text.includes('--allow-insecure'))"
+    check "the page says so, too" page until "/$3.*$4/.test($first)"
 }
 # well URL: again, within the time that it takes to be sure
 well() { if within 30 is_well "$1"; then ok "until it is over"; else bad "it does not end: $(doctor "$1")"; fi; }
@@ -101,7 +103,7 @@ told "$P" "a late name server" "takes .* to resolve n3.parley, the host of n3" "
 wait_ready
 sleep 3 # until the lookups are over that its absence has caused
 echo 0 >"$WORK/late"
-check "a name server that is quick again is noticed soon" within 20 omits "to resolve" doctor "$P"
+check "a name server that is quick again is noticed soon" within 20 omits "to resolve" get "$P/doctor"
 well "$P"
 
 say "nodes that are missing"

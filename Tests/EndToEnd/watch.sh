@@ -89,7 +89,7 @@ n=$((l % 3 + 1))
 head -c 200000 /dev/zero | tr '\0' v >"$WORK/large"
 before=$(revision)
 exec 3<>"/dev/tcp/127.0.0.1/$((PORT + n - 1))"
-printf 'GET /watch?prefix=large HTTP/1.0\r\nHost: x\r\n\r\n' >&3
+printf 'GET /watch?prefix=large HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3
 curl -sN -m 30 "$(url "$n")/watch?prefix=large&max=100&keys" >"$WORK/reader" & reader=$!
 soon 5 is_metric "$n" parley_watchers 2 || bad "no two watches"
 rss() { awk '/VmRSS/ { print $2 }' "/proc/${PID[$n]}/status"; }
@@ -107,7 +107,7 @@ same "when it reads, it is given everything" "$(seq $((before + 1)) $((before + 
 
 # Compaction: told before and within a stream.
 exec 3<>"/dev/tcp/127.0.0.1/$((PORT + n - 1))"
-printf 'GET /watch?prefix=large HTTP/1.0\r\nHost: x\r\n\r\n' >&3
+printf 'GET /watch?prefix=large HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3
 soon 5 is_metric "$n" parley_watchers 1 || bad "no watch"
 many 60 "$(url "$l")/kv/large" -X PUT --data-binary "@$WORK/large"
 compact=$(get -X POST "$(url "$l")/compact?keep=0" | jq .compact_revision)

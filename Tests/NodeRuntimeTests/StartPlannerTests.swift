@@ -11,7 +11,7 @@ import Testing
         -> NodeConfiguration
     {
         var configuration = NodeConfiguration(
-            name: name, listen: ":1", dataDirectory: "/d",
+            name: name, listen: "127.0.0.1:1", dataDirectory: "/d",
             members: (cluster ?? [name]).map { ($0, Self.url($0)) })
         configuration.joinURLs = join.map(Self.url)
         return configuration
@@ -38,6 +38,17 @@ import Testing
     }
 
     private func waits(_ plan: StartPlan) -> Bool { if case .wait = plan { true } else { false } }
+
+    @Test func `an unprotected node beyond loopback enters a cluster, but starts none`() throws {
+        var node: NodeConfiguration = configuration("a", cluster: ["a", "b"])
+        node.listen = ":1"
+        #expect(waits(try plan(node, [])))
+        let listed: MemberList = try MemberList(node)
+        let running: ClusterView = view(of: "b", ["a": listed.localID.rawValue], cluster: listed.cluster)
+        #expect(try plan(node, [running]) == .asConfigured)
+        node.allowsInsecure = true
+        #expect(try plan(node, []) == .asConfigured)
+    }
 
     @Test func `without a running cluster only founders start`() throws {
         #expect(try plan(configuration("a"), []) == .asConfigured)

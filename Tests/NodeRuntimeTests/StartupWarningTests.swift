@@ -1,5 +1,3 @@
-import NodeServices
-import PeerAuthentication
 import Primitives
 import TLS
 import Testing
@@ -15,15 +13,6 @@ import Testing
         #expect(configuration.warnings(dataLevel: .first, memberURL: "http://n1:7071").isEmpty)
         let warnings = configuration.warnings(dataLevel: .newest, memberURL: "http://n1:7071")
         #expect(warnings.map { $0.hasPrefix("--max-level 5 ") } == [true])
-    }
-
-    @Test func `an empty node warns if other machines can act as its peers`() throws {
-        let keyring: PeerKeyring = try PeerKeyring(name: "n1", keys: [])
-        #expect(ConnectionAdmission(plain, keyring).emptyNodeWarning != nil)
-        var configuration: NodeConfiguration = plain
-        configuration.tls = TLSFiles(certificate: "n1.crt", key: "n1.key")
-        configuration.tls?.clientAuthorities = "ca.crt"
-        #expect(ConnectionAdmission(configuration, keyring).emptyNodeWarning == nil)
     }
 
     @Test func `an https member URL without a certificate causes a warning`() {

@@ -67,9 +67,8 @@ private func environment(_ variables: [String: String]) -> Environment {
     }
 
     @Test(arguments: [
-        ("PARLEY_DATA_DIR", "d\r", "line end"), ("PARLEY_ALLOW_HOST", ",", "any host"),
+        ("PARLEY_DATA_DIR", "d\r", "line end"),
         ("PARLEY_BACKUP_EVERY", "1h", "--backup-to"),
-        ("PARLEY_TLS_CLIENT_CA", "", "without a certificate"),
     ])
     func `a setting that is unlikely to work as intended causes a warning`(
         name: String, value: String, text: String
@@ -116,6 +115,28 @@ private func environment(_ variables: [String: String]) -> Environment {
             warnings("\(name)=secret") == [
                 "the environment variable \(name) is unknown and ignored; did you mean \(suggestion)?"
             ])
+    }
+
+    @Test(arguments: [
+        "PARLEY_TLS_CLIENT_CA=", "PARLEY_ROOT_PASSWORD_FILE= \r", "PARLEY_CLUSTER_KEY_FILE=",
+        "PARLEY_ALLOW_HOST=a,", "PARLEY_ALLOW_INSECURE=", "PARLEY_AUDIT_LOG=", "PARLEY_BACKUP_RECIPIENT=",
+        "PARLEY_TLS_CLIENTCA=hunter2", "PARLEY_ROOT_PASSWORD=hunter2", "PARLEY_AUTH=hunter2",
+        "PARLEY_ROOT_PASWORD_FILE=hunter2", "parley_tls_key=hunter2", "PARLY_TLS_CLIENT_CA=hunter2",
+    ])
+    func `an empty or misspelt security setting stops a node`(line: String) {
+        let failure: CommandFailure? = #expect(throws: CommandFailure.self) {
+            try SecurityVariables.check([line])
+        }
+        let name: String = String(line.prefix { $0 != "=" })
+        #expect(failure?.message.contains(name) == true && failure?.message.contains("hunter2") == false)
+    }
+
+    @Test(arguments: [
+        "PARLEY_TLS_CLIENT_CA=f", "PARLEY_ZONE=", "PARLEY_DATADIR=d", "PARLEY_AUTH_TOKEN=", "PARLEY_KEY=k",
+        "PARLEY_AUTH_SERVICE_HOST=10.0.0.1", "PROXY_TLS_CERT=f", "PATRONI_TLS_KEY=f",
+    ])
+    func `other variables do not stop a node`(line: String) {
+        #expect(throws: Never.self) { try SecurityVariables.check([line]) }
     }
 
     @Test func `an unknown variable with no similar name gets no suggestion`() {

@@ -33,6 +33,16 @@ package enum KnownVariables {
     /// Returns a warning for each unknown variable among the `NAME=value` lines. Values may be secrets, and
     /// are not shown. `nodeOptions` is called only if some variable is not a client setting.
     package static func warnings(for lines: [String], nodeOptions: () -> [CommandOption]) -> [String] {
+        unknown(in: lines, nodeOptions: nodeOptions).map { name, match in
+            "the environment variable \(Terminal.printable(Array(name.utf8))) is unknown and ignored"
+                + (match.map { "; did you mean \($0)?" } ?? "")
+        }
+    }
+
+    /// Returns the unknown variables, each with the setting that it resembles.
+    package static func unknown(in lines: [String], nodeOptions: () -> [CommandOption]) -> [(
+        name: String, match: String?
+    )] {
         let candidates = lines.compactMap { line -> String? in
             // An environment file saved on Windows has a byte order mark before its first name.
             guard line.drop(while: { $0 == "\u{feff}" }).prefix(6).uppercased() == "PARLEY" else {
@@ -52,8 +62,7 @@ package enum KnownVariables {
             // Don't warn about a name that has no `PARLEY_` prefix and resembles no setting: it is probably a
             // script's own variable.
             guard match != nil || name.hasPrefix(prefix) else { return nil }
-            return "the environment variable \(Terminal.printable(Array(name.utf8))) is unknown and ignored"
-                + (match.map { "; did you mean \($0)?" } ?? "")
+            return (name: name, match: match)
         }
     }
 

@@ -32,7 +32,8 @@ final class PortBinding {
     func violation(by client: ClientInfo) -> TransportPolicy.Violation? {
         context.shared.gate.policy.violation(
             isEncrypted: client.isEncrypted, hasCertificate: client.certificateName != nil,
-            isAuthEnabled: admission?.isAuthEnabled ?? context.status.isAuthEnabled)
+            isRemote: client.isRemote, isAuthEnabled: admission?.isAuthEnabled ?? context.status.isAuthEnabled
+        )
     }
 
     func admit<F: Frontend>(_ call: F.Call, from frontend: F) {
@@ -40,7 +41,11 @@ final class PortBinding {
         guard let admission else {
             return frontend.refuse(call, violation(by: call.ticket.client).map { .transport($0) } ?? absence)
         }
-        if replica?.namespace != nil { replica?.wake() }
+        if let namespace = replica?.namespace {
+            // Waiting for later changes too would never end while other users keep logging out.
+            call.ticket.accessVersion = namespace.nodeAccessVersion
+            replica?.wake()
+        }
         admission.admit(call, from: frontend)
     }
 
@@ -60,13 +65,14 @@ final class PortBinding {
     }
 
     /// Returns why the replica can't serve a call now.
-    func obstacle(for exposure: Exposure) -> Obstacle? {
+    func obstacle(to call: some CallDescription) -> Obstacle? {
         guard !context.status.isDraining, let replica, replica.namespace?.servesRequests != false else {
             return .permanent(absence)
         }
         if replica.core.isRemoved { return .permanent(.unavailable(replica.policy.removalDetail)) }
-        guard exposure != .nothing else { return nil }
-        return replica.namespace?.isReady ?? true ? nil : .temporary(.notCaughtUp(nil))
+        guard let namespace = replica.namespace, call.exposure != .nothing else { return nil }
+        let isReady: Bool = namespace.status.isReady(accessVersion: call.ticket.accessVersion)
+        return isReady ? nil : .temporary(.notCaughtUp(nil))
     }
 
     /// Returns whether permissions have changed, or a token has expired, since the last call.

@@ -53,14 +53,20 @@ package struct StartPlanner: Sendable {
     private let configuration: NodeConfiguration
     /// The members and IDs that the flags define for a bootstrap.
     private let listed: MemberList
+    /// Why the node may only enter an existing cluster; nil if it may also bootstrap one.
+    let bootstrapRisk: String?
 
     init(_ configuration: NodeConfiguration) throws(StartError) {
         self.configuration = configuration
         listed = try MemberList(configuration)
+        bootstrapRisk = configuration.bootstrapRisk
     }
 
     /// Whether `--cluster` names this node among others, so that it may bootstrap with them.
     package var bootstrapsWithPeers: Bool { listed.members.count > 1 }
+
+    /// Whether an empty node runs at once, and looks for a running cluster meanwhile.
+    package var startsAtOnce: Bool { bootstrapsWithPeers && bootstrapRisk == nil }
 
     /// Whether the node bootstraps a cluster by itself if it finds none.
     var bootstrapsAlone: Bool { configuration.bootstrapsAlone }
@@ -83,6 +89,9 @@ package struct StartPlanner: Sendable {
             case let plan?: return plan
             case nil: break
             }
+        }
+        if let bootstrapRisk, reasons.isEmpty, bootstrapsWithPeers || bootstrapsAlone {
+            return .wait("no member runs one, and \(bootstrapRisk)")
         }
         // No running cluster was found. Starting is safe for an initial member, because the bootstrap
         // protocol proceeds only if all initial members are empty.

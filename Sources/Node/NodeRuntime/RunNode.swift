@@ -103,15 +103,11 @@ private func start(
     var inbound: [Inbound] = []
     let hasData: Bool = try owner(of: configuration, on: PosixDisk()) != nil
     if !hasData { try withStartError { try ReplicaOwner.disownAll(in: configuration.dataDirectory) } }
-    let startsClosed: Bool = admission.awaitsAuthentication && discovery.planner.bootstrapsWithPeers
-    if !hasData, !isRestart, !startsClosed, let warning = admission.emptyNodeWarning {
-        report(.warning(warning))
-    }
     if hasData {
         if !configuration.joinURLs.isEmpty {
             report(.notice("the data directory belongs to a member already: --join is ignored"))
         }
-    } else if isRestart || !discovery.planner.bootstrapsWithPeers {
+    } else if isRestart || !discovery.planner.startsAtOnce {
         var listener = StartupListener(configuration, discovery, admission)
         guard let held = try listener.run(&server, &poller) else { return .exited }
         inbound = held
@@ -120,6 +116,7 @@ private func start(
         try poller.add(signals.descriptor, token: PollerToken.signals, for: .read)
         try poller.add(socket.descriptor, token: PollerToken.datagrams, for: .read)
     }
+    if !isRestart || !hasData { try withStartError { try refuseOpenData(configuration, discovery.keyring) } }
     let seed = Entropy.seed()
     let opened = try openDataDirectory(
         configuration, disk: PosixDisk.waitingForDescriptors, seed: seed, now: Clock.now())

@@ -3,6 +3,7 @@ import DiskIO
 import NodeCore
 import NodeSettings
 import NodeStorage
+import PeerAuthentication
 import Platform
 import Primitives
 import Replication
@@ -34,6 +35,26 @@ func possiblyOlderPeers(_ configuration: NodeConfiguration, seeds: [String]) -> 
     }
     guard let level = try? recordedLevel() else { return seeds }
     return OlderPeers.includes(level) ? (try? peers()) ?? seeds : []
+}
+
+/// Throws if the node would expose data that has no authentication. Writes nothing, so that an older release
+/// can still use the directory. Opening it later reports any other error.
+func refuseOpenData(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) throws {
+    guard let risk = configuration.exposureRisk, !keyring.isRequired else { return }
+    // This file spares a protected node from loading its data twice.
+    let saved: PeerKeyring = try PeerKeyring(name: configuration.name, keys: [])
+    saved.readSecret(in: configuration.dataDirectory)
+    func isOpen() throws -> Bool {
+        guard try owner(of: configuration, on: ReadOnlyDisk()) != nil else { return false }
+        let opened: OpenedDirectory<ReadOnlyDisk> = try openDataDirectory(
+            configuration, disk: ReadOnlyDisk(), seed: 0, now: Clock.now())
+        return opened.restored.replica.lacksAuthentication
+    }
+    guard !saved.isRequired, (try? isOpen()) == true else { return }
+    throw StartError.usage(
+        "the data in \(configuration.dataDirectory) has no authentication, so \(risk): add --allow-insecure "
+            + "(PARLEY_ALLOW_INSECURE=true) to run as before the upgrade to 0.6.0, and keep it until you "
+            + "have secured the cluster (see /help/upgrades)")
 }
 
 /// Opens the configured data directory. The configured members apply only to the first start; afterwards the

@@ -67,7 +67,13 @@ package final class AdmissionControl {
     package func violation(by client: ClientInfo) -> TransportPolicy.Violation? {
         policy.violation(
             isEncrypted: client.isEncrypted, hasCertificate: client.certificateName != nil,
-            isAuthEnabled: isAuthEnabled)
+            isRemote: client.isRemote, isAuthEnabled: isAuthEnabled)
+    }
+
+    /// Whether a client is on another machine that this replica does not serve. Authentication may have been
+    /// disabled since its call passed the ``TransportPolicy``.
+    package func excludes(_ client: ClientInfo) -> Bool {
+        policy.isConfined && client.isRemote && !host.access.isEnabled && !isClosed
     }
 
     // MARK: New calls
@@ -99,6 +105,9 @@ package final class AdmissionControl {
         guard knowsAuthState || passesBeforeCatchUp(call, frontend, progress) else { return }
         if isClosed, call.identityRule != .never || !call.isDiagnostic {
             return frontend.refuse(call, .outOfService(Self.closedReason))
+        }
+        if excludes(call.ticket.client), call.identityRule != .never {
+            return frontend.refuse(call, .transport(.remote))
         }
         let access: AccessSummary = host.access
         guard access.hasUsers else { return schedule(call, frontend, progress) }
@@ -347,6 +356,7 @@ package final class AdmissionControl {
         of call: some CallDescription, _ required: @autoclosure () -> [RequiredPermission],
         when rule: IdentityRule = .whileAuthIsEnabled
     ) -> Refusal? {
+        if excludes(call.ticket.client) { return .transport(.remote) }
         guard host.access.requiresIdentity(rule) else { return nil }
         return authenticator.denial(of: call.ticket, call.credentials, required())
     }
@@ -369,6 +379,7 @@ package final class AdmissionControl {
     package func reauthorize(_ call: some CallDescription) -> Refusal? {
         let access: AccessSummary = host.access
         defer { if access.hasUsers { updateAccount(of: call.ticket) } }
+        if excludes(call.ticket.client) { return .transport(.remote) }
         guard access.requiresIdentity(call.identityRule) else { return nil }
         return authenticator.reauthorize(call.ticket, call.credentials)
     }

@@ -235,7 +235,8 @@ extension HTTPServer {
             let socket = acceptor.accept(at: tickContext.now, on: poller, rejected: &counters.rejected)
             guard let socket else { return }
             counters.accepted += 1
-            var address = SocketAddress(connectedTo: socket)?.host ?? ""
+            let peer: SocketAddress? = SocketAddress(connectedTo: socket)
+            var address: String = peer?.host ?? ""
             // A dual-stack socket reports an IPv4 client as an IPv4-mapped address.
             if address.hasPrefix("::ffff:"), address.contains(".") { address.removeFirst("::ffff:".count) }
             let session: Reservation? =
@@ -247,6 +248,8 @@ extension HTTPServer {
                 continue
             }
             var connectionInfo = ConnectionInfo(address: address)
+            connectionInfo.isRemote = true
+            if let peer { connectionInfo.isRemote = !peer.isLocal(to: socket) }
             connectionInfo.isScarce =
                 maxConnections - table.count <= maxConnections / Self.scarceDivisor
                 || !buffers.connections.hasSpare

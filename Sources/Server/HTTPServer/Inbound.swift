@@ -29,6 +29,8 @@ public struct ConnectionInfo: Sendable, Equatable {
     public let address: String
     /// Whether three quarters of the port's connections were in use when this one was accepted.
     public var isScarce: Bool = false
+    /// Whether the client is on another machine.
+    public var isRemote: Bool = false
 
     /// Creates the information for a plaintext connection.
     public init(address: String = "") { self.address = address }

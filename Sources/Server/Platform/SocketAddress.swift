@@ -75,6 +75,27 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
         self.init(storage: storage, length: length)
     }
 
+    /// Whether only this machine can use the address.
+    public var isLoopback: Bool {
+        let host: String = host
+        return host == "::1" || host.hasPrefix("127.") || host.hasPrefix("::ffff:127.")
+    }
+
+    /// Whether this peer of a socket is on the same machine. Such a client has a loopback address, or the one
+    /// that it connected to.
+    public func isLocal(to socket: borrowing Descriptor) -> Bool {
+        if isLoopback { return true }
+        let own: SocketAddress? = try? SocketAddress(boundTo: socket)
+        return own?.host == host
+    }
+
+    /// This machine's host name.
+    public static var machineName: String {
+        var text: [CChar] = [CChar](repeating: 0, count: 256)
+        gethostname(&text, 255)
+        return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+
     /// Splits `host:port`, `[host]:port`, `:port` and `*:port`. An empty host means all interfaces.
     public static func split(_ text: String) -> (host: String, port: UInt16)? {
         guard let colon = text.lastIndex(of: ":") else { return nil }

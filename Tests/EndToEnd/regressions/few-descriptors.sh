@@ -18,7 +18,7 @@ idle = []
 for _ in range(400):
     try:
         idle.append(socket.create_connection(address, timeout=2))
-        idle[-1].sendall(b"GET /watch?prefix=x HTTP/1.1\r\nHost: a\r\n\r\n")
+        idle[-1].sendall(b"GET /watch?prefix=x HTTP/1.1\r\nHost: localhost\r\n\r\n")
     except OSError:
         break  # The node may refuse clients, as long as it keeps working.
 for n in range(80):

@@ -15,7 +15,7 @@ while True:
         try:
             if slot not in pool:
                 pool[slot] = socket.create_connection(("127.0.0.1", int(sys.argv[1])), 1)
-            pool[slot].sendall(b"GET /health HTTP/1.1\r\nHost: a\r\n\r\n")
+            pool[slot].sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n")
             response = pool[slot].recv(4096)
             if not response or b" 503 " in response[:20]:
                 pool.pop(slot).close()

@@ -17,7 +17,7 @@ while time.monotonic() < deadline:
         break  # Nothing was sent, so the client can safely use another node.
     with connection:
         connection.settimeout(10)
-        connection.sendall(b"PUT /kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n1")
+        connection.sendall(b"PUT /kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n1")
         if not connection.recv(1000):
             sys.exit("the connection was closed without a response")
 PYTHON

@@ -24,7 +24,7 @@ struct Dev: ParsableCommand {
     @Option(help: ArgumentHelp("The directory for the nodes' data and logs.", valueName: "directory"))
     var dataDir = ".parley-dev"
 
-    @Flag(help: "Listen on all network interfaces, as in a container. The cluster has no authentication.")
+    @Flag(help: "Listen on all network interfaces, as in a container. Any client then has full access.")
     var allInterfaces: Bool = false
 
     @Flag(help: "Also answer DNS queries for services.")
@@ -95,6 +95,7 @@ struct Dev: ParsableCommand {
         if let heartbeatInterval {
             extra += ["--heartbeat-interval", heartbeatInterval.defaultValueDescription]
         }
+        if allInterfaces { extra.append("--allow-insecure") }
         if enableFaults { extra.append("--enable-faults") }
         extra += checkNetworks.flatMap { ["--check-networks", $0] }
         if let logLevel { extra += ["--log-level", logLevel.rawValue] }

@@ -19,21 +19,13 @@ extension Serve {
         for variable in CommandOption.all(of: Self.self).map(\.variable) {
             guard let text = environment.verbatim(variable) else { continue }
             if text.isEmpty {
-                // Warn about an empty variable: a deployment template with a missing value could otherwise
-                // silently disable client certificate checks or drop the member list.
-                let isClientCA: Bool = variable == "PARLEY_TLS_CLIENT_CA" && encryption.tlsClientCa == nil
-                let effect: String = isClientCA ? ": clients are served without a certificate" : ""
-                warnings.append(
-                    "the environment variable \(variable) is empty and counts as not set\(effect)")
+                // A deployment template with a missing value could otherwise silently drop the member list.
+                warnings.append("the environment variable \(variable) is empty and counts as not set")
             } else if text.trimmingWhitespace() != text {
                 warnings.append(
                     "the environment variable \(variable) begins or ends with white space or a line "
                         + "end, which is kept as part of the name or path")
             }
-        }
-        let namesHosts = !http.allowHost.isEmpty || environment["PARLEY_ALLOW_HOST"] != nil
-        if namesHosts, environment.list(http.allowHost, "PARLEY_ALLOW_HOST").isEmpty {
-            warnings.append("--allow-host names no host, so requests for any host are accepted")
         }
         let schedulesBackups =
             backups.backupEvery != nil || backups.backupKeep != nil

@@ -3,6 +3,7 @@ import Admission
 import DNS
 import NamespaceHosting
 import NamespaceRuntime
+import NodeServices
 import NodeSettings
 import Primitives
 import ReplicaRuntime
@@ -27,6 +28,8 @@ final class DNSDirectory: EnvironmentAccess {
     let environment: NodeEnvironment
     private let port: DNSPort
     private let root: ReplicaHandle
+    /// Whether other machines can reach the port, and must be served only with authentication enabled.
+    private let isConfined: Bool
     private let host: NamespaceHost
     private let ports: PortHost
     private let rootReader: DNSReader
@@ -38,6 +41,8 @@ final class DNSDirectory: EnvironmentAccess {
         root = namespaces.root.handle
         environment = root.environment
         self.port = port
+        let gate: ConnectionAdmission = namespaces.root.services.gate
+        isConfined = gate.policy.isConfined && gate.exposedAddresses.contains(port.listen)
         host = namespaces.host
         ports = namespaces.ports
         rootReader = DNSReader(port, environment.configuration)
@@ -52,6 +57,10 @@ final class DNSDirectory: EnvironmentAccess {
         }
         // The root replica knows which namespaces exist, and whether authentication is on.
         guard rootReader.mayAnswer(root, of: nil) else { return DNSReader.unconfirmed }
+        // The source address of a datagram proves nothing, so this machine gets no answer either.
+        guard !isConfined || root.admission.isAuthEnabled == true else {
+            return .unavailable(reason: "authentication is off, and this node lacks --allow-insecure")
+        }
         lookups.freshness.isDoubtful = rootReader.isDoubtful(root)
         guard showsServices(in: namespace) else { return DNSRecords.unpublished }
         let known: DNSReader.Result? =

@@ -3,6 +3,7 @@ import Admission
 import EtcdAPI
 import HTTP
 import HTTPServer
+import NodeServices
 import Primitives
 
 extension DecodedRequest: ParsedRequest {}
@@ -16,6 +17,7 @@ extension KVRequestDecoder {
 /// Routes the plain HTTP requests of an etcd port: the JSON gateway's calls, and probes such as `/health`.
 struct EtcdGateway {
     let api: HTTPAPI
+    let gate: ConnectionAdmission
 
     func serve(
         _ request: Request, _ decoded: DecodedRequest?, on exchange: some GatewayExchange, at now: Instant,
@@ -23,6 +25,7 @@ struct EtcdGateway {
     ) {
         let origin: String?
         do throws(Problem) {
+            try gate.checkHost(of: request, hasCertificate: exchange.client.certificateName != nil)
             origin = try api.allowedOrigin(of: request)
         } catch { return exchange.respond(Self.text(error.code.status, error.detail)) }
         guard let method = EtcdMethod.at(gatewayPath: request.path) else {

@@ -47,7 +47,8 @@ final class EtcdListener: EventSource {
         port = PortBinding(socket, in: context)
         logins = EtcdLogins(tokens: tokens, in: context)
         transport = EtcdTransport(
-            context.configuration, socket: socket, api: api, clock: context.shared.clock)
+            context.configuration, socket: socket, gateway: EtcdGateway(api: api, gate: context.shared.gate),
+            clock: context.shared.clock)
         context.onShortage = { [transport] in transport.dropStalledReaders() }
         if isDefault, let root = context.root { bind(root.handle, namespace: nil) }
     }
@@ -202,7 +203,7 @@ extension EtcdListener: Frontend {
     var traits: FrontendTraits { FrontendTraits() }
 
     func obstacle(to call: EtcdCall) -> Obstacle? {
-        let obstacle: Obstacle? = port.obstacle(for: call.exposure)
+        let obstacle: Obstacle? = port.obstacle(to: call)
         if case .permanent? = obstacle { return obstacle }
         // A dead leader's clients reconnect during the election, and would give up their watches.
         guard call.requiresLeader, let replica = binding?.replica, replica.core.leaderHint == nil,

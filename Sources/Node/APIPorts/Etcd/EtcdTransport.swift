@@ -37,10 +37,10 @@ final class EtcdTransport {
     /// The gateway streams that wait for their connection's buffer to drain.
     private var blocked: Set<ConnectionID> = []
 
-    init(_ configuration: NodeConfiguration, socket: APISocket, api: HTTPAPI, clock: LoopClock) {
+    init(_ configuration: NodeConfiguration, socket: APISocket, gateway: EtcdGateway, clock: LoopClock) {
         self.socket = socket
         self.clock = clock
-        gateway = EtcdGateway(api: api)
+        self.gateway = gateway
         options = configuration.etcdOptions
         budget = GRPCBudget(
             maxMessageBytes: options.maxMessageBytes, maxBodyBytes: options.maxBodyBytes,

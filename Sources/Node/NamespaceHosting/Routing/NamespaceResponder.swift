@@ -48,7 +48,7 @@ struct NamespaceResponder {
             of: pending.request, from: services.transport.connectionInfo(of: pending.handle))
         {
             send(rejection, to: pending)
-        } else if let problem = services.responder.api.hostProblem(of: pending.request) {
+        } else if let problem = services.responder.api.originProblem(of: pending.request) {
             send(problem, to: pending)
         } else {
             return true

@@ -1,17 +1,18 @@
 package import API
 package import Admission
 import ClusterDiscovery
+package import Diagnostics
 package import HTTP
 package import HTTPServer
 package import NodeSettings
 package import PeerAuthentication
-import Platform
 import Primitives
 import Store
 import Synchronization
 import TLS
 
 /// Admits requests based on transport credentials: TLS, a client certificate, or the cluster key.
+/// Without authentication, it also checks where they come from and which host they name.
 /// Authorization is checked elsewhere.
 package final class ConnectionAdmission: Sendable {
     package let keyring: PeerKeyring
@@ -23,11 +24,18 @@ package final class ConnectionAdmission: Sendable {
     /// Whether nodes are identified by their certificates.
     private let identifiesPeers: Bool
     private let hasKeys: Bool
+    /// Whether every peer needs a node's certificate or the cluster key, because the cluster has a secret.
+    private let requiresNodeCertificate: Bool
     /// Whether every client must authenticate as a user, with a token, a password or a certificate.
     private let isAuthEnabled = Atomic<Bool>(false)
     private let knowsAuthState: Atomic<Bool> = Atomic(false)
     private let isAuthPending: Atomic<Bool>
-    private let allowsInsecure, isExposed: Bool
+    private let allowsInsecure: Bool
+    /// The listen addresses that other machines may reach.
+    package let exposedAddresses: [String]
+    private let hosts: Mutex<OwnHosts>
+    /// Whether `--allow-host` is set, which applies with authentication too.
+    private let alwaysChecksHost: Bool
     /// The requests that were rejected before their bodies were read, kept until the audit recorder collects
     /// them.
     private let rejections = Mutex<[Rejection]>([])
@@ -38,13 +46,13 @@ package final class ConnectionAdmission: Sendable {
     /// A request that was rejected before its body was read.
     package struct Rejection {
         package let request: AuditedRequest, connectionInfo: ConnectionInfo, problem: ProblemCode
+        /// The URL that the sender gives as its own, if it claims to be a member.
+        package let peerURL: String?
     }
-    private let listen: String
-    private let exposedPorts: [(api: String, address: String)]
 
     package init(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) {
         self.keyring = keyring
-        isAuthPending = Atomic(configuration.rootPassword != nil)
+        isAuthPending = Atomic(configuration.enablesAuthentication)
         api = HTTPAPI(
             settings: HTTPAPI.Settings(
                 nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
@@ -53,39 +61,38 @@ package final class ConnectionAdmission: Sendable {
         requiresClientCertificate = configuration.tls?.clientAuthorities != nil
         identifiesPeers = configuration.tls?.identifiesPeers == true
         allowsInsecure = configuration.allowsInsecure
+        exposedAddresses = configuration.exposedAddresses
         policy = TransportPolicy(
             requiresEncryption: usesTLS && !configuration.allowsInsecure,
-            requiresCertificate: requiresClientCertificate && !configuration.allowsInsecure)
-        listen = configuration.listen
-        isExposed = !Self.isLoopback(listen)
-        let ports =
-            configuration.etcdPorts.map { ("etcd", $0.listen) }
-            + configuration.consulPorts.map { ("Consul", $0.listen) }
-        exposedPorts = ports.filter { !Self.isLoopback($0.1) }
+            requiresCertificate: requiresClientCertificate && !configuration.allowsInsecure,
+            isConfined: configuration.needsAuthentication && !exposedAddresses.isEmpty)
+        hosts = Mutex(OwnHosts(configuration))
+        alwaysChecksHost = !configuration.allowHosts.isEmpty
         hasKeys = !configuration.clusterKeys.isEmpty
-    }
-
-    private static func isLoopback(_ address: String) -> Bool {
-        let host = SocketAddress.split(address)?.host ?? ""
-        return host.hasPrefix("127.") || host == "localhost" || host == "::1"
+        requiresNodeCertificate = configuration.keepsAuthentication
     }
 
     /// Whether the cluster key is the only way for a peer to be admitted.
-    package var requiresClusterKey: Bool { hasKeys && !identifiesPeers && !allowsInsecure }
+    package var requiresClusterKey: Bool { hasKeys && !identifiesPeers && !acceptsSecret }
 
-    /// Whether the peer secret is enough to be admitted as a node.
-    package var acceptsSecret: Bool { allowsInsecure || !hasKeys && !identifiesPeers }
+    /// Whether the peer secret admits a node: alone, or with a certificate from the cluster's secret.
+    package var acceptsSecret: Bool {
+        allowsInsecure || requiresNodeCertificate || !hasKeys && !identifiesPeers
+    }
 
-    /// Whether the node has `--root-password-file`, and has yet to confirm that authentication is enabled.
+    /// Whether the node has a secret or a root password, and has yet to confirm that authentication is on.
     package var awaitsAuthentication: Bool { isAuthPending.load(ordering: .acquiring) }
     package func endWaitForAuthentication() { isAuthPending.store(false, ordering: .releasing) }
 
-    /// The warning for a start without data, when the node cannot know whether authentication is enabled.
-    package var emptyNodeWarning: String? {
-        guard acceptsSecret, isExposed, !keyring.isRequired else { return nil }
-        return "the data directory is empty: until this node reaches its cluster, any client of \(listen) "
-            + "can act as a peer, even with authentication; --cluster-key-file prevents that"
+    /// Nil if the node does not know yet whether authentication is enabled.
+    private var authState: Bool? {
+        knowsAuthState.load(ordering: .acquiring) ? isAuthEnabled.load(ordering: .relaxed) : nil
     }
+
+    /// Whether no client is served without credentials.
+    private var requiresUsers: Bool { isAuthEnabled.load(ordering: .relaxed) || awaitsAuthentication }
+
+    package func update(_ memberList: MemberList) { hosts.withLock { $0.update(memberList) } }
 
     /// Sets whether user authentication is enabled; nil if the node does not know that yet.
     package func setAuthentication(enabled isEnabled: Bool?) {
@@ -98,10 +105,10 @@ package final class ConnectionAdmission: Sendable {
         { [self] request, connectionInfo in
             guard let rejection = rejection(of: request, from: connectionInfo) else { return nil }
             if let problem = rejection.problem {
-                let request = AuditedRequest(request)
-                rejections.withLock {
-                    $0.append(Rejection(request: request, connectionInfo: connectionInfo, problem: problem))
-                }
+                let record: Rejection = Rejection(
+                    request: AuditedRequest(request), connectionInfo: connectionInfo, problem: problem,
+                    peerURL: problem == .unprovenPeer ? request.fieldText("parley-peer-url") : nil)
+                rejections.withLock { $0.append(record) }
                 mayHaveRejections.store(true, ordering: .relaxed)
             }
             return rejection
@@ -119,31 +126,63 @@ package final class ConnectionAdmission: Sendable {
 
     /// Returns the error response for a request that is not admitted, or nil if it is.
     package func rejection(of request: Request, from connectionInfo: ConnectionInfo) -> Response? {
-        guard let code = rejectionCode(of: request, from: connectionInfo) else {
+        do throws(Problem) {
+            try check(request, from: connectionInfo)
             return nil
+        } catch {
+            return isProbe(request) ? nil : api.problem(error, context: ResponseContext(revision: .zero))
         }
-        return api.problem(code, context: ResponseContext(revision: .zero))
     }
 
-    private func rejectionCode(of request: Request, from connectionInfo: ConnectionInfo) -> ProblemCode? {
-        guard request.hasPathPrefix("/peer/"), !lacksEncryption(connectionInfo) else {
-            let violation: TransportPolicy.Violation? = policy.violation(
-                isEncrypted: connectionInfo.isEncrypted, hasCertificate: connectionInfo.certificate != nil,
-                isAuthEnabled: knowsAuthState.load(ordering: .acquiring)
-                    ? isAuthEnabled.load(ordering: .relaxed) : nil)
-            return violation.flatMap { isProbe(request) ? nil : ProblemCode($0) }
+    private func check(_ request: Request, from connectionInfo: ConnectionInfo) throws(Problem) {
+        if request.hasPathPrefix("/peer/"), !lacksEncryption(connectionInfo) {
+            if admitsPeer(request, from: connectionInfo) { return }
+            if admitsRestoredPeer(request, from: connectionInfo) { return }
+            throw Problem(.unprovenPeer)
         }
-        return admitsPeer(request, from: connectionInfo) || admitsRestoredPeer(request) ? nil : .unprovenPeer
+        let hasCertificate: Bool = connectionInfo.certificate != nil
+        let violation: TransportPolicy.Violation? = policy.violation(
+            isEncrypted: connectionInfo.isEncrypted, hasCertificate: hasCertificate,
+            isRemote: connectionInfo.isRemote && !awaitsAuthentication, isAuthEnabled: authState)
+        if let violation { throw Problem(ProblemCode(violation)) }
+        try checkHost(of: request, hasCertificate: hasCertificate)
+    }
+
+    /// Throws if a client that needs no credentials may be a web page whose name now leads to this node.
+    package func checkHost(of request: Request, hasCertificate: Bool) throws(Problem) {
+        guard alwaysChecksHost || !hasCertificate && !requiresUsers, !namesOwnHost(request) else { return }
+        guard alwaysChecksHost || authState != nil else {
+            throw Problem(.noLeader, "this node serves other names than its own only once it has a leader")
+        }
+        let host: String = String(decoding: request.authority.prefix(255), as: UTF8.self)
+        throw Problem(.misdirectedHost, "\(host) is not an allowed host on this node: see --allow-host")
+    }
+
+    private func namesOwnHost(_ request: Request) -> Bool {
+        let authority: ArraySlice<UInt8> = request.authority
+        return request.isHostVerified || OwnHosts.isAddress(authority)
+            || hosts.withLock { $0.containsName(in: authority) }
+    }
+
+    /// Whether a peer must prove that it is a node: always where an anonymous client is rejected.
+    package func requiresProof(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
+        keyring.isEnforced || requiresNodeCertificate || awaitsAuthentication
+            || policy.isConfined && connectionInfo.isRemote
+            || !namesOwnHost(request)
     }
 
     private func lacksEncryption(_ connectionInfo: ConnectionInfo) -> Bool {
         policy.requiresEncryption && !connectionInfo.isEncrypted
     }
 
+    private func acceptsSecret(from connectionInfo: ConnectionInfo) -> Bool {
+        requiresNodeCertificate ? connectionInfo.certificate?.isNode == true : acceptsSecret
+    }
+
     private func admitsPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
         if isProvenPeer(request, from: connectionInfo) { return true }
-        guard acceptsSecret else { return false }
-        guard keyring.isEnforced else { return true }
+        guard acceptsSecret(from: connectionInfo) else { return false }
+        guard requiresProof(request, from: connectionInfo) else { return true }
         // Two routes are open to unauthenticated peers: the peer secret route reveals nothing to its caller,
         // and the cluster view route checks the caller's token itself.
         return request.path.elementsEqual(PeerKeyring.path.utf8)
@@ -153,8 +192,8 @@ package final class ConnectionAdmission: Sendable {
     /// Whether a request is admitted because it proves that it comes from a restored copy of this cluster.
     /// That proof is no substitute for required cluster keys or certificates, which survive a restore and can
     /// be revoked.
-    private func admitsRestoredPeer(_ request: Request) -> Bool {
-        acceptsSecret
+    private func admitsRestoredPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
+        acceptsSecret(from: connectionInfo)
             && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
             && keyring.restoredHistory(of: request) != nil
     }
@@ -174,18 +213,23 @@ package final class ConnectionAdmission: Sendable {
         // The peer secret is checked first, because the check also detects a peer whose secret differs from
         // this node's.
         let hasSecret = keyring.checkSecret(of: request)
-        if connectionInfo.certificate?.isNode == true || hasKeys && keyring.presentsKey(request) {
+        if let node = connectionInfo.certificate, node.isNode, hasSecret || !node.needsPeerSecret {
             return true
         }
+        if hasKeys, keyring.presentsKey(request) { return true }
+        if requiresNodeCertificate { return false }
         // The generated peer secret cannot replace configured cluster keys or certificates, because the
         // operator must be able to revoke those.
-        guard hasKeys || identifiesPeers else { return hasSecret || !keyring.isEnforced }
+        guard hasKeys || identifiesPeers else {
+            return hasSecret || !requiresProof(request, from: connectionInfo)
+        }
         return allowsInsecure && hasSecret
     }
 
     /// Whether a peer may relay requests. The routes that are open to any peer give no such right.
     package func admitsRelay(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
-        isProvenPeer(request, from: connectionInfo) || allowsInsecure && !keyring.isEnforced
+        isProvenPeer(request, from: connectionInfo)
+            || allowsInsecure && !requiresProof(request, from: connectionInfo)
     }
 
     /// Whether this is a health probe. Orchestrators send those without certificates.
@@ -194,26 +238,29 @@ package final class ConnectionAdmission: Sendable {
         return ["/livez", "/readyz", "/startupz"].contains { path.starts(with: $0.utf8) }
     }
 
+    /// What the node does for other machines; nil if none can reach it, or it is protected.
+    package var exposure: ExposureStats.Effect? {
+        guard !exposedAddresses.isEmpty else { return nil }
+        guard allowsInsecure else {
+            return policy.isConfined && authState == false && !awaitsAuthentication ? .servesNobody : nil
+        }
+        return !requiresUsers ? .servesAnyone : usesTLS || hasKeys ? .servesPlainText : .servesUsers
+    }
+
     /// Security warnings for a node that is reachable from other machines.
     package var securityWarnings: [String] {
-        let requiresUsers = isAuthEnabled.load(ordering: .relaxed) || awaitsAuthentication
-        var securityWarnings = (requiresClientCertificate || requiresUsers ? [] : exposedPorts).map {
-            "any \($0) client that reaches \($1) can read and change every key: see /help/security"
+        guard !exposedAddresses.isEmpty else { return [] }
+        var warnings: [String] = usesTLS ? [] : ["requests are not encrypted: see /help/encryption"]
+        switch exposure {
+        case .servesAnyone?:
+            let list: String = exposedAddresses.joined(separator: ", ")
+            warnings.append(
+                "--allow-insecure: any client that reaches \(list) can read and change everything: see "
+                    + "/help/security")
+        case .servesPlainText?: warnings.append("--allow-insecure: TLS and the cluster key are optional")
+        case .servesNobody?: warnings.append("authentication is off, so only this machine is served")
+        case .servesUsers?, nil: break
         }
-        guard isExposed else { return securityWarnings }
-        if allowsInsecure {
-            securityWarnings.append(
-                """
-                --allow-insecure: plain-text requests and clients without a certificate or key are served as \
-                well
-                """
-            )
-        }
-        if !usesTLS { securityWarnings.append("requests are not encrypted: see `parley certs --help`") }
-        if !requiresClientCertificate, !requiresUsers {
-            securityWarnings.append(
-                "any client that reaches \(listen) can read and change everything: see /help/security")
-        }
-        return securityWarnings
+        return warnings
     }
 }

@@ -21,6 +21,7 @@ final class Reauthorizer: LoopComponent {
     private let longPolls: LongPollManager
     private let watches: WatchManager
     private let holds: HoldManager
+    private let admission: AdmissionControl
     private let authenticator: Authenticator
     /// The identity epoch of the last pass, if it left requests waiting whose logins had expired.
     private var expiredWaitersEpoch: UInt64?
@@ -37,6 +38,7 @@ final class Reauthorizer: LoopComponent {
         permissions = services.permissions
         submitter = services.submitter
         accounts = services.rateLimits
+        admission = services.admission
         authenticator = services.admission.authenticator
         longPolls = replica.longPolls
         watches = replica.watches
@@ -84,7 +86,8 @@ final class Reauthorizer: LoopComponent {
                 _ = authenticator.reauthorize(request, responder.api.credentials(inHeadOf: head))
             }
             guard !request.isConcluded || transport.isStreaming(handle), let route = request.audited.route,
-                access.requiresIdentity(HTTPAPI.identityRule(request.audited.method, route)),
+                access.requiresIdentity(HTTPAPI.identityRule(request.audited.method, route))
+                    || isExcluded(request, on: handle),
                 let problem = denial(of: request, route, on: handle)
             else { continue }
             if keepsWaiters, outlivesLogin(handle) {
@@ -100,9 +103,16 @@ final class Reauthorizer: LoopComponent {
         }
     }
 
+    /// Disabling authentication ends the streams of other machines. Their requests, which include the one
+    /// that disabled it, still get a response.
+    private func isExcluded(_ request: InFlightRequest, on handle: RequestHandle) -> Bool {
+        admission.excludes(request.client) && transport.isStreaming(handle)
+    }
+
     private func denial(
         of request: InFlightRequest, _ route: RouteIndex, on handle: RequestHandle
     ) -> Problem? {
+        if isExcluded(request, on: handle) { return Problem(.localOnly) }
         var credentials: Credentials = .malformed
         if request.caller == nil, let head = request.head {
             // The request began before authentication was enabled.

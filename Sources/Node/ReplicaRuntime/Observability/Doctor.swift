@@ -72,7 +72,7 @@ package final class Doctor {
     /// The error codes that indicate a problem with the cluster or with authentication. All other codes mean
     /// that the request itself was wrong.
     private static let reportedCodes: Set<ProblemCode> = [
-        .unauthenticated, .permissionDenied, .unprovenPeer, .certificateNeeded, .encryptionNeeded,
+        .unauthenticated, .permissionDenied, .unprovenPeer, .certificateNeeded, .encryptionNeeded, .localOnly,
         .rateLimited, .queueFull, .tooManyWatchers, .tooManyWaiters, .noLeader, .noQuorum, .tooStale,
         .overloaded, .storageFull, .memoryFull, .quotaExceeded, .outcomeUnknown,
     ]

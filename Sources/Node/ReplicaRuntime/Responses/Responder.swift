@@ -224,7 +224,6 @@ extension HTTPAPI {
         settings.pathPrefix = configuration.namespace.map { "/ns/\($0)" }
         settings.corsOrigins = configuration.corsOrigins
         settings.hasUnpublishedDNS = configuration.dnsPort?.namesPublicServices == false
-        settings.allowedHosts = configuration.allowHosts
         settings.limits.importedValueBytes = max(
             settings.limits.valueBytes, configuration.etcdOptions.maxRequestBytes)
         settings.limits.pageBytes = configuration.memory.share(of: .max)

@@ -67,7 +67,8 @@ package final class DiscoveryHandler: LoopComponent {
     /// Responds to `GET /peer/cluster`.
     func describeCluster(_ request: Request, on handle: RequestHandle) {
         guard
-            !gate.keyring.isEnforced || gate.isProvenPeer(request, from: transport.connectionInfo(of: handle))
+            !gate.requiresProof(request, from: transport.connectionInfo(of: handle))
+                || gate.isProvenPeer(request, from: transport.connectionInfo(of: handle))
                 || mayAddMembers(request, on: handle)
         else {
             return responder.rejectPeer(handle, .unprovenPeer, "the token may not administer the cluster")

@@ -47,6 +47,8 @@ final class PeerAuthenticator: LoopComponent {
         peerChannel = services.peerChannel
         // The recorded level outlasts a log that was lost.
         startedWithState = core.raft.lastIndex > .zero || !OlderPeers.includes(formatLevels.persistedLevel)
+        // Requests may arrive before the first update.
+        if core.keyspace.access.isEnabled { gate.setAuthentication(enabled: true) }
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -101,9 +103,11 @@ final class PeerAuthenticator: LoopComponent {
         // only key that all nodes have.
         var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
         policy.isMigrating = configuration.allowsInsecure
-        guard configuration.tls != nil || !keys.isEmpty || gate.keyring.isRequired else { return policy }
+        let needsProof: Bool = gate.keyring.isRequired || gate.policy.isConfined
+        guard configuration.tls != nil || !keys.isEmpty || needsProof else { return policy }
         policy.encrypts = true
-        policy.acceptsPlaintext = configuration.allowsInsecure
+        // With authentication, all nodes encrypt.
+        policy.acceptsPlaintext = configuration.allowsInsecure && !needsProof
         return policy
     }
 
@@ -119,6 +123,7 @@ final class PeerAuthenticator: LoopComponent {
             peers[peer.name] = PeerKeyring.Peer(id: peer.id, url: peer.url, isMember: isMember)
         }
         gate.keyring.update(peers)
+        gate.update(memberList)
         hasNewPeers = true
     }
 }

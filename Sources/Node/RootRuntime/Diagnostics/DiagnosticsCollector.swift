@@ -17,6 +17,7 @@ import Text
 package final class DiagnosticsCollector: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
+    private let gate: ConnectionAdmission
     private let doctor: Doctor
     private let metrics: NodeMetrics
     private let trail: TransitionLog
@@ -44,6 +45,7 @@ package final class DiagnosticsCollector: LoopComponent {
     init(services: RequestServices, sources: Sources) {
         environment = services.environment
         core = services.core
+        gate = services.gate
         doctor = services.doctor
         metrics = services.metrics
         trail = services.trail
@@ -68,6 +70,11 @@ package final class DiagnosticsCollector: LoopComponent {
         ReportingNode(node: configuration.name, url: memberList.localMember.clientURL, time: wall)
     }
 
+    private var exposureChecks: [any DiagnosticCheck] {
+        guard let effect = gate.exposure else { return [] }
+        return [ExposureStats(addresses: gate.exposedAddresses, effect)]
+    }
+
     private var dnsChecks: [any DiagnosticCheck] {
         guard let port = configuration.dnsPort, !port.namesPublicServices, core.requiresCredentials else {
             return []
@@ -80,9 +87,9 @@ package final class DiagnosticsCollector: LoopComponent {
     func diagnose() -> NodeFindings {
         if let diagnosis = doctor.diagnosis, now < diagnosis.until { return diagnosis.found }
 
-        let stats =
+        let stats: [any DiagnosticCheck] =
             sources.process() + clusterStats() + linkStats() + sources.replica() + namespaceChecks()
-            + dnsChecks + issuerChecks()
+            + dnsChecks + exposureChecks + issuerChecks()
         let shared = ReplicatedStateChecks(keyspace: core.keyspace, time: wall)
         let found = NodeFindings(
             local: stats.flatMap { $0.findings(by: reportingNode) },

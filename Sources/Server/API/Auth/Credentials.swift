@@ -73,10 +73,10 @@ extension HTTPAPI {
         return .password(user: user, Redacted(Array(password.utf8)))
     }
 
-    /// Checks the host and origin of a request to another API, and returns the origin if CORS allows it.
+    /// Checks the origin of a request to another API, and returns the origin if CORS allows it.
     package func allowedOrigin(of request: HTTP.Request) throws(Problem) -> String? {
         var traits = RequestTraits()
-        try hosts.check(request, traits: &traits)
+        try origins.check(request, traits: &traits)
         return traits.allowedOrigin
     }
 
@@ -85,9 +85,9 @@ extension HTTPAPI {
         var traits = RequestTraits()
         traits.read(from: request)
         traits.readDestination(of: request)
-        // Called only to record the allowed CORS origin in `traits`. The host was already validated, so an
+        // Called only to record the allowed CORS origin in `traits`. The origin was already validated, so an
         // error can be ignored.
-        try? hosts.check(request, traits: &traits)
+        try? origins.check(request, traits: &traits)
         return traits
     }
 }

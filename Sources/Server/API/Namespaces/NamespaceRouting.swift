@@ -58,10 +58,10 @@ extension HTTPAPI {
     /// The header that lists the base URLs of a namespace's replicas in a redirect.
     package static let replicasHeader: StaticString = "Parley-Replicas"
 
-    /// Returns the error for a request whose `Host` or `Origin` is not allowed; nil if they are.
-    package func hostProblem(of request: HTTP.Request) -> Problem? {
+    /// Returns the error for a request whose `Origin` is not allowed; nil if it is.
+    package func originProblem(of request: HTTP.Request) -> Problem? {
         var traits = RequestTraits()
-        do throws(Problem) { try hosts.check(request, traits: &traits) } catch { return error }
+        do throws(Problem) { try origins.check(request, traits: &traits) } catch { return error }
         return nil
     }
 

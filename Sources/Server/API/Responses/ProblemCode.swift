@@ -31,6 +31,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case encryptionNeeded
     /// The request requires a client certificate.
     case certificateNeeded
+    /// Authentication is off, and the client is on another machine.
+    case localOnly
     /// A request to a node-to-node route lacks the credentials that prove it comes from a cluster node.
     case unprovenPeer
     /// There is no such key.

@@ -22,9 +22,6 @@ public struct HTTPAPI: Sendable {
         public var version: String
         /// Origins of web pages that may use the API, as in `https://ops.example`; `*` allows all.
         public var corsOrigins: [String] = []
-        /// The allowed `Host` names, without ports; empty allows any. IP addresses, `localhost` and the
-        /// advertised host are always allowed.
-        public var allowedHosts: [String] = []
         /// The names of the cluster's nodes. A participant (a named client process) may not register under
         /// one of these names.
         public var memberNames: [String] = []
@@ -100,11 +97,11 @@ public struct HTTPAPI: Sendable {
     /// is cheap to copy.
     private final class Storage: Sendable {
         let settings: Settings
-        let hosts: HostRules
+        let origins: OriginRules
         let router: Router<RouteIndex>
 
-        init(_ settings: Settings, _ hosts: HostRules, _ router: Router<RouteIndex>) {
-            (self.settings, self.hosts, self.router) = (settings, hosts, router)
+        init(_ settings: Settings, _ origins: OriginRules, _ router: Router<RouteIndex>) {
+            (self.settings, self.origins, self.router) = (settings, origins, router)
         }
     }
 
@@ -117,21 +114,21 @@ public struct HTTPAPI: Sendable {
 
     /// The API's configuration.
     public var settings: Settings { storage.settings }
-    var hosts: HostRules { storage.hosts }
+    var origins: OriginRules { storage.origins }
 
     /// Creates the API and its router.
     public init(settings: Settings) {
         let routes = RouteEntry.all.enumerated().map { routeIndex, entry in
             HTTP.Route(entry.method, entry.pattern, RouteIndex(number: routeIndex))
         }
-        storage = Storage(settings, HostRules(settings), Router(routes))
+        storage = Storage(settings, OriginRules(settings), Router(routes))
     }
 
     /// Returns the API whose links lead into a namespace or shard.
     package func inNamespace(_ name: String) -> HTTPAPI {
         var (api, settings): (HTTPAPI, Settings) = (self, settings)
         settings.pathPrefix = "/ns/\(name)"
-        api.storage = Storage(settings, storage.hosts, storage.router)
+        api.storage = Storage(settings, storage.origins, storage.router)
         return api
     }
 
@@ -139,7 +136,7 @@ public struct HTTPAPI: Sendable {
     public mutating func update(members: [String]) {
         var settings = settings
         settings.memberNames = members
-        storage = Storage(settings, storage.hosts, storage.router)
+        storage = Storage(settings, storage.origins, storage.router)
     }
 
     /// Parses a request into the work that the node must do. The returned ``Plan`` takes over the request
@@ -159,7 +156,7 @@ public struct HTTPAPI: Sendable {
             let plan = try plan(for: request, defersBody: defersBody, traits: &traits, route: &route)
             // Some requests with a safe method such as GET have side effects, so reject those too if they are
             // cross-site. Other methods were checked before the body was parsed.
-            if request.method.isSafe, plan.hasSideEffects { try hosts.rejectCrossSite(request) }
+            if request.method.isSafe, plan.hasSideEffects { try origins.rejectCrossSite(request) }
             return (plan, route)
         } catch {
             return (.response(earlyResponse(suggestingCall(error, for: request), traits: traits)), route)
@@ -175,7 +172,7 @@ public struct HTTPAPI: Sendable {
         for request: HTTP.Request, defersBody: Bool, traits: inout RequestTraits, route: inout RouteIndex?
     ) throws(Problem) -> Plan {
         traits.read(from: request)
-        try hosts.check(request, traits: &traits)
+        try origins.check(request, traits: &traits)
         if let shortcut = keyRoute(of: request) {
             route = shortcut
             guard let key = PercentEncoding.decode(request.path[4...]) else {

@@ -1,36 +1,18 @@
-// Checks that run before a route's handler. They validate the request's host and origin, and reject headers
-// that would otherwise be silently ignored.
+// Checks that run before a route's handler. They validate the request's origin, and reject headers that
+// would otherwise be silently ignored.
 
 import HTTP
 import Primitives
 
-/// The allowed `Host` names and CORS origins.
-struct HostRules: Sendable {
-    private let allowedHosts: [String]
+/// The allowed CORS origins.
+struct OriginRules: Sendable {
     private let corsOrigins: [String]
 
-    init(_ settings: HTTPAPI.Settings) {
-        corsOrigins = settings.corsOrigins.map { $0.lowercased() }
-        guard !settings.allowedHosts.isEmpty else {
-            allowedHosts = []
-            return
-        }
-        var advertised = settings.advertisedURL[...]
-        if let scheme = advertised.firstRange(of: "://") { advertised = advertised[scheme.upperBound...] }
-        let host = advertised.prefix { $0 != "/" }
-        allowedHosts =
-            settings.allowedHosts.map { $0.lowercased() } + ["localhost", Self.name(of: host.lowercased())]
-    }
+    init(_ settings: HTTPAPI.Settings) { corsOrigins = settings.corsOrigins.map { $0.lowercased() } }
 
-    /// Rejects unknown `Host` names, which prevents DNS rebinding (as in CVE-2018-1098), and cross-site
-    /// requests that change state. If CORS allows the request's origin, records that origin in `traits`.
+    /// Rejects cross-site requests that change state. If CORS allows the request's origin, records that
+    /// origin in `traits`.
     func check(_ request: HTTP.Request, traits: inout RequestTraits) throws(Problem) {
-        if !allowedHosts.isEmpty, !request.isHostVerified {
-            let host = Self.name(of: String(decoding: request.authority, as: UTF8.self).lowercased())
-            guard allowedHosts.contains(host) || Self.isAddress(host) else {
-                throw Problem(.misdirectedHost, "\(readable(host.utf8)) is not an allowed host on this node")
-            }
-        }
         if let origin = request.field("origin") {
             let text = String(decoding: origin, as: UTF8.self)
             if isListed(text) { traits.allowedOrigin = text }
@@ -87,19 +69,6 @@ struct HostRules: Sendable {
         }
         return origin[scheme.upperBound...].lowercased()
             == String(decoding: authority, as: UTF8.self).lowercased()
-    }
-
-    /// Returns the host without its port.
-    private static func name(of host: String) -> String {
-        if host.hasPrefix("[") { return String(host.prefix { $0 != "]" }) + "]" }
-        return String(host.prefix { $0 != ":" })
-    }
-
-    /// Whether a host is an IP address, which DNS rebinding cannot redirect.
-    private static func isAddress(_ host: String) -> Bool {
-        if host.hasPrefix("[") { return true }
-        let parts = host.split(separator: ".", omittingEmptySubsequences: false)
-        return parts.count == 4 && parts.allSatisfy { UInt8($0) != nil }
     }
 }
 
