@@ -15,6 +15,7 @@ x-host: &host
 x-join: &join
   PARLEY_JOIN: http://n1:7070,http://n2:7070,http://n3:7070
   PARLEY_AS: host
+  PARLEY_ALLOW_INSECURE: "true"
 services:
   host1:
     <<: *host

@@ -9,7 +9,7 @@ import sys
 import textwrap
 
 # Those of the head; exit-with-stdin would stop the service, which has no standard input.
-LEFT_OUT = {"listen", "cluster", "tls-cert", "tls-key", "tls-client-ca", "exit-with-stdin", "version", "help"}
+LEFT_OUT = {"listen", "cluster", "secret-file", "tls-cert", "tls-key", "tls-client-ca", "exit-with-stdin", "version", "help"}
 # What the unit sets.
 OF_UNIT = {"name": "the output of `hostname`", "data-dir": "/var/lib/parley"}
 

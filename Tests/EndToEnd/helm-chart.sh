@@ -92,7 +92,7 @@ same "and apply" "parley@$digest own spec.nodeName" "$(pod '.containers[0].image
     (.containers[0].env[] | select(.name == "PARLEY_ZONE").valueFrom.fieldRef.fieldPath)' | xargs)"
 check "the values of an older release are enough" \
     is_valid --set hosts=null,consul=null,dns=null,serviceAccount=null,podLabels=null,image.digest=null,fullnameOverride=null \
-    --set generation=null,backup.recipients=null,restore.url=null,restore.at=null,restore.identitySecretName=null
+    --set secret=null,allowInsecure=null,generation=null,backup.recipients=null,restore.url=null,restore.at=null,restore.identitySecretName=null
 
 mkdir -p "$WORK/parent/charts"
 cp -r "$CHART" "$WORK/parent/charts/parley"
@@ -114,7 +114,7 @@ check "one claim can serve backups and a restore" is_valid --set 'backup.claimNa
 same "and is one volume" 1 "$(field StatefulSet '.spec.template.spec.volumes | map(select(.persistentVolumeClaim)) | length')"
 recipient=age1$(printf 'q%.0s' {1..58})
 check "recipients need a destination" fails_with "needs backup.url" render --set "backup.recipients={$recipient}"
-bucket=(--set "generation=2,backup.url=s3://a,backup.secretName=writer,backup.recipients={$recipient,$recipient}")
+bucket=(--set "allowInsecure=true,generation=2,backup.url=s3://a,backup.secretName=writer,backup.recipients={$recipient,$recipient}")
 variable() { pod "$1.env[] | select(.name == \"$2\").value"; } # variable CONTAINER NAME
 check "a restore from a bucket is valid" \
     is_valid "${bucket[@]}" --set restore.url=s3://a,restore.secretName=reader,restore.identitySecretName=key
@@ -148,7 +148,9 @@ replicaCount=5 replicaCount
 minReadySeconds=-1 minReadySeconds
 hookPodAnnotations.inject=false hookPodAnnotations
 tls.enabled=true enabled
-auth.kubernetes.enabled=true needs auth.secretName
+auth.kubernetes.enabled=true,allowInsecure=true needs auth.secretName
+secret.name=a,tls.secretName=b not both
+serviceMonitor.enabled=true caSecretName
 auth.kubernetes.bindings.a.serviceAccount=a:b,auth.kubernetes.bindings.a.user=a needs auth.kubernetes.enabled
 auth.kubernetes.bindings.a.serviceAccount=a,auth.kubernetes.bindings.a.user=a serviceAccount
 backup.every=daily every

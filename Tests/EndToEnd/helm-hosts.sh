@@ -5,7 +5,7 @@
 start_control_plane
 start_pod_runner
 
-install_chart --set replicas=1,hosts=1,serviceAccount.create=true \
+install_chart --set allowInsecure=true,replicas=1,hosts=1,serviceAccount.create=true \
     --set 'consul.enabled=true,consul.datacenter=eu,dns.enabled=true,dns.domains={consul}'
 same "a host does not vote" 1/2 "$(voters)"
 same "the Consul API is served" eu "$(via_service http://parley.test.svc.cluster.local:8500/v1/catalog/datacenters | jq -r '.[]')"

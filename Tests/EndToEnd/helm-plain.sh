@@ -8,7 +8,7 @@ start_control_plane
 start_pod_runner
 service=http://parley.test.svc.cluster.local
 
-install_chart --set probes.startupSeconds=30,probes.livenessSeconds=10,etcd.enabled=true
+install_chart --set allowInsecure=true,probes.startupSeconds=30,probes.livenessSeconds=10,etcd.enabled=true
 check "the command line in a pod finds its node" quietly in_pod 1 parley put greeting hello
 expect_cluster "installation" 3
 same "no container restarted" 0 "$(restarts)"
@@ -43,12 +43,12 @@ expect_cluster "kubectl scale to 0 and back loses nothing" 3
 check "TLS cannot be turned on later" fails_with "fixed after installation" upgrade --set tls.secretName=tls
 quietly helm uninstall parley
 within 120 prints 0/0 ready_pods
-install_chart
+install_chart --set allowInsecure=true
 expect_cluster "a reinstalled release finds its data" 3
 quietly helm uninstall parley
 
-RELEASE=parley-single
-install_chart --set replicas=1
+RELEASE=parley-single service=http://parley-single
+install_chart --set allowInsecure=true,replicas=1
 quietly in_pod 0 parley put greeting hello
 quietly kubectl create secret generic root --from-literal password=correct-horse
 upgrade --set auth.secretName=root --wait

@@ -12,7 +12,7 @@ quietly kubectl create secret generic bucket --from-literal={AWS_ACCESS_KEY_ID=K
     --from-literal={AWS_REGION=here-1,AWS_ENDPOINT_URL=http://192.0.2.1:9000}
 quietly age-keygen -o "$WORK/identity"
 quietly kubectl create secret generic backup-key --from-file "$WORK/identity"
-values=minReadySeconds=1,backup.url=s3://bucket/parley,backup.secretName=bucket,backup.every=1m
+values=allowInsecure=true,minReadySeconds=1,backup.url=s3://bucket/parley,backup.secretName=bucket,backup.every=1m
 values+=",backup.recipients={$(age-keygen -y "$WORK/identity")}"
 restore=restore.url=s3://bucket/parley,restore.identitySecretName=backup-key
 

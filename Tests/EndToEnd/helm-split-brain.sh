@@ -5,7 +5,7 @@
 start_control_plane
 start_pod_runner
 
-install_chart --set replicas=1
+install_chart --set allowInsecure=true,replicas=1
 quietly in_pod 0 parley put greeting hello
 upgrade --set replicas=3
 expect_cluster "installation" 3
@@ -25,12 +25,12 @@ quietly helm uninstall parley
 within 120 prints 0/0 ready_pods
 quietly kubectl delete pvc data-parley-0
 check "an installation that ignores the remaining volumes is rejected" \
-    fails_with "beside the data in data-parley-1" install_chart --set replicas=1
+    fails_with "beside the data in data-parley-1" install_chart --set allowInsecure=true,replicas=1
 # Helm cannot see that a claim is empty.
 quietly kubectl create -f - <<<'{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data-parley-0},
     spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}'
 rm "$WORK/logs/parley-0"
-install_chart --set replicas=1
+install_chart --set allowInsecure=true,replicas=1
 check "a pod that bootstraps alone warns" grep -q "starts a new, empty cluster" "$WORK/logs/parley-0"
 upgrade --set replicas=3
 check "old pods reject the history of a pod that bootstrapped alone" within 60 grep -q "keeping its data" "$WORK"/logs/parley-{1,2}

@@ -18,7 +18,7 @@ end TERM 2
 
 carts() { in_pod 0 curl -sS "http://127.0.0.1:7070/ns/carts$1" | jq -r "$2"; } # carts PATH JQ_FILTER
 touch "$WORK/held/parley-2"
-quietly helm install parley "$CHART" --set 'minReadySeconds=1,restore.claimName=backups,restore.args={cluster.parley}'
+quietly helm install parley "$CHART" --set 'allowInsecure=true,minReadySeconds=1,restore.claimName=backups,restore.args={cluster.parley}'
 check "two restored pods serve without the third" within 180 quietly via_service -f http://parley:7070/readyz
 rm "$WORK/held/parley-2"
 expect_cluster "the third starts late" 3

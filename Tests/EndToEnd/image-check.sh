@@ -14,8 +14,9 @@ is_healthy() { [ "$(state Health.Status)" = healthy ]; }
 stop() { "$ENGINE" stop "$container" >/dev/null; state ExitCode; }
 has_output() { "$ENGINE" logs "$container" 2>/dev/null | grep "$1" >/dev/null; }
 
-run -p "127.0.0.1:$PORT:7070" -e PARLEY_AUDIT_LOG=/dev/stdout parley:dev
-check "the default command starts a node" within 60 is_healthy
+check "the default command starts no open node" says "secret-file.*allow-insecure" timeout 60 "$ENGINE" run --rm parley:dev
+run -p "127.0.0.1:$PORT:7070" -e PARLEY_AUDIT_LOG=/dev/stdout -e PARLEY_ALLOW_INSECURE=true parley:dev
+check "unless it is asked to" within 60 is_healthy
 same "it serves its published port" 201 "$(status -X PUT "$(url 1)/kv/audited" -d v)"
 check "its audit log is in the container's output" within 10 has_output '"audited"'
 check "the image has the verification commands" "$ENGINE" exec "$container" parley check --duration 1s

@@ -123,11 +123,16 @@ same "deb: bash completes commands" status "$(inside bash -c '
 settings=$root/etc/default/parley
 same "deb: only root can read the settings" "0 600" "$(stat -c '%u %a' "$settings")"
 cp "$settings" "$WORK/settings"
-check "deb: certificates for the node" quietly inside sh -euc "cd /srv; parley certs . --node alpha=127.0.0.1 --client me; $(sed -n 's/^# *\(install .*\)/\1/p' "$settings")"
+check "deb: a secret and certificates for the node" quietly inside sh -euc "cd /srv; parley secret >secret; parley certs . --node alpha=127.0.0.1 --client me; $(sed -n 's/^# *\(install .*\)/\1/p' "$settings")"
 sed -i 's/^#\(PARLEY_TLS_[A-Z_]*=.*alpha\)/\1/; s/^#\(PARLEY_TLS_CLIENT_CA=\)/\1/' "$settings"
 inside systemctl restart parley
 secure() { request --cacert "$root/srv/ca.crt" --cert "$root/srv/me.crt" --key "$root/srv/me.key" https://127.0.0.1:7071/kv/greeting; }
 check "deb: it speaks HTTPS" within 10 quietly secure
+{ sed 's/^#\(PARLEY_SECRET_FILE=\)/\1/' "$WORK/settings"; echo PARLEY_DATA_DIR=/var/lib/parley/secured; } >"$settings"
+inside systemctl restart parley
+check "deb: with the secret, root logs in" quietly inside parley login --secret-file /srv/secret --endpoints 127.0.0.1:7071
+check "deb: and other clients are rejected" says 401 request --insecure https://127.0.0.1:7071/kv/greeting
+rm -r "$root/root/.config"
 cp "$WORK/settings" "$settings"
 inside systemctl restart parley
 within 10 quietly request http://127.0.0.1:7071/readyz

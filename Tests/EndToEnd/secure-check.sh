@@ -6,20 +6,20 @@
 compose() { run_compose -p "$PROJECT-secure" -f "$FILES/secure.yaml" "$@"; }
 
 url() { echo "https://127.0.0.1:$((7080 + $1))"; }
-show() { compose run --rm -T users "cat /authority/$1" 2>/dev/null; }
+s1() { compose exec -T s1 parley "$@" 2>/dev/null; }
 as_root() { curl -s -m 10 --cacert "$WORK/ca.crt" -H "Authorization: Bearer $(cat "$WORK/token")" "$@"; }
 began=$SECONDS
 check "it starts" compose up -d --no-build
-show ca.crt >"$WORK/ca.crt"
-has_token() { show root.token >"$WORK/token" && [ -s "$WORK/token" ]; }
-check "root has a token" within 60 has_token
+has_token() { s1 token create --ttl 1h >"$WORK/token" && [ -s "$WORK/token" ]; }
+check "root gets a token" within 60 has_token
+s1 ca --secret-file /run/parley/secret >"$WORK/ca.crt"
 is_shut() { [ "$(status --cacert "$WORK/ca.crt" "$(url 3)/kv/a")" = 401 ]; }
 check "strangers are kept out" within 30 is_shut
 say "that took $((SECONDS - began)) s"
 same "root writes" 201 "$(as_root -o /dev/null -w '%{http_code}' -X PUT "$(url 1)/kv/a" -d 1)"
 same "and reads through another node" 1 "$(as_root "$(url 2)/kv/a")"
 same "nothing is told in plain text" 403 "$(status "http://127.0.0.1:7081/kv/a")"
-check "once more, with new certificates" compose up -d --no-build
+check "once more, in new containers" compose up -d --no-build --force-recreate
 reads() { [ "$(as_root "$(url 3)/kv/a")" = 1 ]; }
 check "everything is as it was" within 30 reads
 compose down -v >/dev/null 2>&1

@@ -34,8 +34,17 @@ resources:
   requests: {cpu: 250m, memory: 1Gi}
   limits: {memory: 1Gi}
 
+# By default, a generated secret gives the cluster TLS and authentication. None is generated with allowInsecure,
+# tls.secretName or auth.secretName.
+secret:
+  # An existing Secret whose key `secret` is the output of `parley secret`. Needed with `helm template` and Argo CD.
+  name: ""
+
+# Serves plain HTTP and, without auth.secretName, gives every client that can connect full access.
+allowInsecure: false
+
 tls:
-  # A Secret with tls.crt, tls.key and ca.crt. TLS cannot be turned on or off after installation.
+  # A Secret with your own tls.crt, tls.key and ca.crt. TLS cannot be turned on or off after installation.
   secretName: ""
 
 auth:
@@ -50,6 +59,7 @@ auth:
     aliases: [https://kubernetes.default.svc.cluster.local]
     audience: parley
     # Such as payments: {serviceAccount: "NAMESPACE:NAME", user: payments-app, ttl: 1h}. The name may end with *.
+    # An exact name admits only the first account that logs in. `uid` names the account instead; "*" admits any.
     bindings: {}
 
 # Set either `url` or `claimName` to enable scheduled backups.
@@ -125,6 +135,8 @@ serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
+  # A Secret whose key ca.crt is the output of `parley ca`. Needed with the cluster's secret.
+  caSecretName: ""
   # A Secret with a client's tls.crt and tls.key. Needed with TLS but without authentication.
   clientSecretName: ""
 

@@ -16,7 +16,7 @@ struct Parley: ParsableCommand {
 
             Run one node of a real cluster:
               parley serve --name n1 --listen 10.0.0.1:7071 --data-dir /data \\
-                --cluster n1=http://10.0.0.1:7071,n2=http://10.0.0.2:7071
+                --secret-file secret --cluster n1=10.0.0.1:7071,n2=10.0.0.2:7071
 
             Use it from this command line or with curl:
               parley put config/db host=db1
@@ -53,7 +53,7 @@ enum Main {
         // `serve` handles SIGHUP, which by default kills a process. Defer the signal now, because it could
         // arrive while the arguments are still being parsed.
         if CommandLine.arguments.dropFirst().first == "serve" { SignalSource.deferHangUp() }
-        enableOutboundCertificateChecks()
+        enableOutboundCertificateChecks(secretFile: Environment.process["PARLEY_SECRET_FILE"])
         Program.main(Parley.self, node: Serve.self)
     }
 }

@@ -4,11 +4,21 @@ package import NodeSettings
 package import TLS
 
 /// Enables CRL checks and the rechecking of open connections for client commands and for a joining node. Call
-/// it before any thread starts.
-public func enableOutboundCertificateChecks() {
-    ClientFiles.makeProcessHooks = {
-        TLSHooks(OutboundTLS(authorities: $0.authorities, certificate: $0.certificate, key: $0.key))
+/// it before any thread starts. Beside a node, as in its container, `secretFile` is that node's setting: a
+/// command without TLS files of its own then trusts the secret's CA, and acts as an administrator.
+public func enableOutboundCertificateChecks(secretFile: String?) {
+    ClientFiles.makeProcessHooks = { files in
+        let path: String? = files.authorities == nil && files.certificate == nil ? secretFile : nil
+        return TLSHooks(
+            OutboundTLS(
+                authorities: files.authorities, certificate: files.certificate, key: files.key,
+                cluster: path.flatMap { try? ClusterSecret(file: $0) }.flatMap(administrator(of:))))
     }
+}
+
+private func administrator(of secret: ClusterSecret) -> ClusterCertificate? {
+    try? ClusterCertificate(
+        secret.makeAdministratorKeyPair(validFor: 86_400), authorities: secret.authorities)
 }
 
 extension TLSFiles {
@@ -16,8 +26,9 @@ extension TLSFiles {
     package var clientFiles: ClientFiles {
         clientFiles(
             OutboundTLS(
-                authorities: authorities ?? clientAuthorities,
-                revocations: authorities == nil ? nil : clientAuthorities, certificate: certificate, key: key)
+                authorities: nodeAuthorities, revocations: authorities == nil ? nil : clientAuthorities,
+                certificate: hasOwnCertificate ? certificate : nil, key: hasOwnCertificate ? key : nil,
+                cluster: cluster)
         )
     }
 
@@ -27,10 +38,24 @@ extension TLSFiles {
 
     private func clientFiles(_ outbound: OutboundTLS) -> ClientFiles {
         var files = ClientFiles()
-        (files.certificate, files.key) = (certificate, key)
-        (files.authorities, files.hooks) = (authorities ?? clientAuthorities, TLSHooks(outbound))
+        if hasOwnCertificate { (files.certificate, files.key) = (certificate, key) }
+        (files.authorities, files.hooks) = (nodeAuthorities, TLSHooks(outbound))
         return files
     }
+
+    /// Makes the requests with which this process joins a cluster use the secret's authorities and, on a node
+    /// with the secret, an administrator's certificate. Call it before the node starts.
+    package func useClusterCertificateForJoining() {
+        guard let cluster else { return }
+        ClientFiles.makeProcessHooks = { files in
+            TLSHooks(
+                OutboundTLS(
+                    authorities: files.authorities, certificate: files.certificate, key: files.key,
+                    cluster: cluster.secret.flatMap(administrator(of:)) ?? cluster))
+        }
+    }
+
+    private var nodeAuthorities: String? { authorities ?? (hasOwnCertificate ? clientAuthorities : nil) }
 }
 
 extension TLSCredentials {

@@ -4,22 +4,37 @@ set -euo pipefail
 # Process 1 ignores signals that it does not handle.
 trap 'exit 143' TERM
 
+is_secured() { [ -n "${PARLEY_SECRET_FILE:-}" ] && [[ $SERVICE_URL == https:* ]]; }
+
 # log_in TIMEOUT: exports a token of root, if the release uses authentication.
 log_in() {
-    [ -n "${PASSWORD_FILE:-}" ] || return 0
-    local token
-    token=$(parley login root --ttl 1h --endpoints "$SERVICE_URL" --timeout "$1" <"$PASSWORD_FILE") || return
+    local token options=(--ttl 1h --endpoints "$SERVICE_URL" --timeout "$1")
+    if is_secured; then
+        token=$(env -u PARLEY_AUTH_TOKEN parley token create "${options[@]}") || return
+    else
+        [ -n "${PASSWORD_FILE:-}" ] || return 0
+        token=$(parley login root "${options[@]}" <"$PASSWORD_FILE") || return
+    fi
     export PARLEY_AUTH_TOKEN=$token
 }
 
 # get PATH RETRIES [CURL_OPTION...]
 get() {
-    local tls=()
+    local tls=() attempt authorities=
     [ -z "${PARLEY_CA:-}" ] || tls=(--cacert "$PARLEY_CA" --cert "$PARLEY_CLIENT_CERT" --key "$PARLEY_CLIENT_KEY")
-    # The token goes through a pipe to stay out of the process list.
-    echo "${PARLEY_AUTH_TOKEN:+Authorization: Bearer $PARLEY_AUTH_TOKEN}" |
-        curl -fsS --noproxy '*' --max-time 3 --retry "$2" --retry-delay 1 --retry-all-errors \
-            "${tls[@]}" "${@:3}" --header @- "$SERVICE_URL$1"
+    if is_secured; then
+        authorities=$(parley ca --secret-file "$PARLEY_SECRET_FILE") || return
+        tls=(--cacert /dev/fd/3)
+    fi
+    # Not curl's --retry: a pod has no directory for the CA, and a pipe can be read only once.
+    for ((attempt = 0; attempt <= $2; attempt++)); do
+        ((attempt == 0)) || sleep 1
+        # The token goes through a pipe to stay out of the process list.
+        echo "${PARLEY_AUTH_TOKEN:+Authorization: Bearer $PARLEY_AUTH_TOKEN}" |
+            curl -fsS --noproxy '*' --max-time 3 "${tls[@]}" "${@:3}" --header @- "$SERVICE_URL$1" \
+                3< <(echo "$authorities") && return
+    done
+    return 1
 }
 
 # is_serving RETRIES
@@ -32,7 +47,9 @@ member_names() { get '/members?consistency=linearizable' 2 | grep -o '"name":"[^
 has_data() { [ -e "$PARLEY_DATA_DIR/identity" ] && [ ! -e "$PARLEY_DATA_DIR/restoring" ]; }
 is_voter() { [[ ,$PARLEY_CLUSTER == *",$PARLEY_NAME="* ]]; }
 scheme_file=/var/lib/parley/scheme
-record_scheme() { echo "${SERVICE_URL%%:*}" >"$scheme_file"; }
+# A node with the secret also serves https, so that its release can move there.
+schemes() { if [ -n "${PARLEY_SECRET_FILE:-}" ] && ! is_secured; then echo "http https"; else echo "${SERVICE_URL%%:*}"; fi; }
+record_scheme() { schemes >"$scheme_file"; }
 
 # After a restore, its record outranks a forgotten `generation`.
 use_restored_name() {

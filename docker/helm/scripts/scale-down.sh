@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Removes the members whose pods the StatefulSet is about to delete. A failure stops the upgrade.
+# Removes the members whose pods the StatefulSet is about to delete, and moves the others to https if this upgrade
+# secures the release. A failure stops the upgrade.
 
 max_replicas=9 # as in values.schema.json
 
@@ -9,8 +10,15 @@ old_voters=${#previous[@]}
 old_pods=${POD_COUNT:-$old_voters}
 
 # As in validation.yaml, whose `lookup` finds nothing under Argo CD.
+moves_to_https=false
 if ((old_voters > 0)); then
-    if [ "${previous[0]}" != "${PARLEY_ENDPOINTS%%,*}" ]; then
+    if is_secured && [ "https:${previous[0]#http:}" = "${PARLEY_ENDPOINTS%%,*}" ]; then
+        if [ "${HAS_SECRET:-}" != true ]; then
+            echo "this release has no TLS: set allowInsecure=true to keep it open" >&2
+            exit 1
+        fi
+        moves_to_https=true
+    elif [ "${previous[0]}" != "${PARLEY_ENDPOINTS%%,*}" ]; then
         echo "TLS and clusterDomain are fixed after installation:" \
             "the member at ${previous[0]} cannot move to ${PARLEY_ENDPOINTS%%,*}" >&2
         exit 1
@@ -27,6 +35,17 @@ for ((pod = 0; pod < old_pods && pod < REPLICAS; pod++)); do
         exit 1
     fi
 done
+
+if $moves_to_https; then
+    for ((pod = 0; pod < old_pods; pod++)); do
+        SERVICE_URL=https://$STATEFUL_SET-$pod.$PEER_DOMAIN:7070 is_serving 5 && continue
+        echo "$STATEFUL_SET-$pod is not ready, or does not have this secret yet" >&2
+        exit 1
+    done
+    for ((pod = 0; pod < old_pods; pod++)); do
+        parley members move "$STATEFUL_SET-$pod" "https://$STATEFUL_SET-$pod.$PEER_DOMAIN:7070"
+    done
+fi
 
 # DNS finds pods that the ConfigMap omits.
 is_decrease() {

@@ -3,6 +3,8 @@
 
 # This credential is for `kubectl exec`. Other nodes do not accept it.
 unset PARLEY_TOKEN_FILE
+# A certificate from the secret has these names, and a node without authentication accepts no others.
+[ -z "${HOST_NAMES:-}" ] || export PARLEY_ALLOW_HOST=$HOST_NAMES${PARLEY_ALLOW_HOST:+,$PARLEY_ALLOW_HOST}
 
 # history_id RETRIES [CURL_OPTION...]
 history_id() { get /cluster "$@" | grep -o '"history":"[^"]*"'; }
@@ -12,7 +14,7 @@ local_history_id() {
     parley serve >&2 &
     local node=$! deadline=$((SECONDS + 300))
     while ((SECONDS < deadline)) && kill -0 "$node"; do
-        if PARLEY_AUTH_TOKEN=${PASSWORD_FILE:+$(cat "$PARLEY_DATA_DIR/recovery-token")} \
+        if PARLEY_AUTH_TOKEN=${PARLEY_AUTH_TOKEN:+$(cat "$PARLEY_DATA_DIR/recovery-token")} \
             history_id 0 --connect-to ::127.0.0.1: 2>/dev/null; then break; fi
         sleep 0.5
     done
@@ -26,8 +28,9 @@ use_restored_name
 # shellcheck disable=SC2154 # common.sh sets it
 if ! has_data; then
     record_scheme
-elif [ -s "$scheme_file" ] && [ "$(<"$scheme_file")" != "${SERVICE_URL%%:*}" ]; then
-    echo "TLS is fixed after installation: this volume needs $(<"$scheme_file"), so revert tls.secretName" >&2
+elif [ -s "$scheme_file" ] && ! grep -qw "${SERVICE_URL%%:*}" "$scheme_file"; then
+    echo "TLS is fixed after installation: this volume needs $(<"$scheme_file"), so revert tls.secretName," \
+        "secret.name and allowInsecure. An open release of an earlier chart needs allowInsecure=true" >&2
     exit 1
 fi
 
@@ -38,8 +41,8 @@ if ! is_voter && ((${PARLEY_NAME##*-} < ${POD_COUNT:-0})); then
 fi
 
 if is_serving 2; then
-    # For the volumes of earlier charts. A full disk must not keep the node from starting.
-    [ -s "$scheme_file" ] || record_scheme || true
+    # For the volumes of earlier charts, and for a move to the secret. A full disk must not keep the node from starting.
+    [ "$(cat "$scheme_file" 2>/dev/null)" = "$(schemes)" ] || record_scheme || true
     log_in 5s || echo "cannot log in as root: starting without a token, which only a new member needs" >&2
     # Volumes outlive a scale-down, but a removed member can join again only with an empty directory.
     if has_data && members=$(member_names) && ! grep -qxF "$PARLEY_NAME" <<<"$members"; then

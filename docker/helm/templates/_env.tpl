@@ -11,6 +11,15 @@
 - {name: PARLEY_ORCHESTRATED, value: "true"}
 - {name: PARLEY_ADVERTISE, value: {{ quote $url }}}
 {{- include "parley.clientEnv" . | nindent 0 }}
+{{- if .Values.allowInsecure }}
+- {name: PARLEY_ALLOW_INSECURE, value: "true"}
+{{- end }}
+{{- if or .Values.allowInsecure (include "parley.secretName" .) }}
+- {name: HOST_NAMES, value: {{ include "parley.hostNames" . | quote }}}
+{{- end }}
+{{- if include "parley.isSecured" . }}
+- {name: PARLEY_ENDPOINTS, value: "https://127.0.0.1:7070"}
+{{- end }}
 {{- if .Values.tls.secretName }}
 - {name: PARLEY_ENDPOINTS, value: {{ quote $url }}}
 - {name: PARLEY_TLS_CERT, value: /run/parley/tls/tls.crt}
@@ -69,7 +78,7 @@
 {{- define "parley.issuerEnv" -}}
 {{- $lines := list }}
 {{- range $name, $binding := .bindings }}
-{{- $lines = append $lines (list $name $binding.serviceAccount $binding.user ($binding.ttl | default "1h") | join " ") }}
+{{- $lines = append $lines (list $name $binding.serviceAccount $binding.user ($binding.ttl | default "1h") $binding.uid | compact | join " ") }}
 {{- end -}}
 - {name: ISSUER_URL, value: {{ required "set auth.kubernetes.url, or use --reset-then-reuse-values" .url | quote }}}
 - {name: ISSUER_ALIASES, value: {{ without (.aliases | default list) .url | join " " | quote }}}

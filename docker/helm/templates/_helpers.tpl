@@ -53,8 +53,32 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
+{{/* The Secret with the cluster's secret; empty if the release has none. */}}
+{{- define "parley.secretName" -}}
+{{- if (.Values.secret).name }}{{ .Values.secret.name }}
+{{- else if not (or .Values.allowInsecure .Values.tls.secretName .Values.auth.secretName) }}{{ include "parley.name" . }}-secret
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the secret is in force. With allowInsecure, the release is only moving to it. */}}
+{{- define "parley.isSecured" -}}
+{{ if and (include "parley.secretName" .) (not .Values.allowInsecure) }}true{{ end }}
+{{- end }}
+
 {{- define "parley.scheme" -}}
-{{ if .Values.tls.secretName }}https{{ else }}http{{ end }}
+{{ if or .Values.tls.secretName (include "parley.isSecured" .) }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{/* Every name under which pods reach a node. */}}
+{{- define "parley.hostNames" -}}
+{{- $name := include "parley.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $all := list }}
+{{- range $host := list $name (print $name "-peers") (print "$(PARLEY_NAME)." $name "-peers") }}
+{{- $service := print $host "." $namespace ".svc" }}
+{{- $all = concat $all (list $host (print $host "." $namespace) $service (print $service "." $.Values.clusterDomain)) }}
+{{- end }}
+{{- join "," $all }}
 {{- end }}
 
 {{- define "parley.serviceHost" -}}

@@ -36,6 +36,9 @@ securityContext:
 
 {{- define "parley.clientEnv" -}}
 - {name: SERVICE_URL, value: "{{ include "parley.scheme" . }}://{{ include "parley.serviceHost" . }}:7070"}
+{{- if include "parley.secretName" . }}
+- {name: PARLEY_SECRET_FILE, value: /run/parley/secret/secret}
+{{- end }}
 {{- if .Values.tls.secretName }}
 - {name: PARLEY_CA, value: /run/parley/tls/ca.crt}
 - {name: PARLEY_CLIENT_CERT, value: /run/parley/tls/tls.crt}
@@ -47,6 +50,9 @@ securityContext:
 {{- end }}
 
 {{- define "parley.secretMounts" -}}
+{{- if include "parley.secretName" . }}
+- {name: secret, mountPath: /run/parley/secret, readOnly: true}
+{{- end }}
 {{- if .Values.tls.secretName }}
 - {name: tls, mountPath: /run/parley/tls, readOnly: true}
 {{- end }}
@@ -60,6 +66,10 @@ securityContext:
 
 {{/* Takes a list of the root context and whether the Secrets are optional. */}}
 {{- define "parley.secretVolumes" -}}
+{{- with include "parley.secretName" (first .) }}
+- name: secret
+  secret: {secretName: {{ quote . }}, defaultMode: 0440, optional: {{ last $ }}}
+{{- end }}
 {{- range $name := list "tls" "auth" }}
 {{- with (get (first $).Values $name).secretName }}
 - name: {{ $name }}

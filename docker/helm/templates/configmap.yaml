@@ -8,6 +8,7 @@ metadata:
   labels: {{- include "parley.labels" . | nindent 4 }}
 data:
   GENERATION: {{ include "parley.generation" . | quote }}
+  HAS_SECRET: {{ include "parley.secretName" . | empty | not | quote }}
   POD_COUNT: {{ include "parley.podCount" . | quote }}
   PARLEY_CLUSTER: {{ include "parley.members" . | quote }}
   PARLEY_JOIN: {{ include "parley.endpoints" . | quote }}

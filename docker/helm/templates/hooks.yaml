@@ -1,5 +1,5 @@
 {{- $hooks := dict "scale-down" "pre-upgrade,pre-rollback" }}
-{{- if .Values.auth.secretName }}
+{{- if or .Values.auth.secretName (include "parley.isSecured" .) }}
 {{- $_ := set $hooks "enable-auth" "post-install,post-upgrade" }}
 {{- end }}
 {{- range $script, $events := $hooks }}

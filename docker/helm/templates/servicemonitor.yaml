@@ -19,11 +19,11 @@ spec:
       path: /metrics
       scheme: {{ include "parley.scheme" . }}
       interval: {{ .Values.serviceMonitor.interval | quote }}
-      {{- if .Values.tls.secretName }}
+      {{- if eq (include "parley.scheme" .) "https" }}
       tlsConfig:
         serverName: {{ include "parley.serviceHost" . }}
         ca:
-          secret: {name: {{ .Values.tls.secretName | quote }}, key: ca.crt}
+          secret: {name: {{ .Values.serviceMonitor.caSecretName | default .Values.tls.secretName | quote }}, key: ca.crt}
         {{- with .Values.serviceMonitor.clientSecretName }}
         cert:
           secret: {name: {{ quote . }}, key: tls.crt}

@@ -12,8 +12,14 @@
 {{- if and .Values.backup.recipients (not (or .Values.backup.url .Values.backup.claimName)) }}
 {{- fail "backup.recipients needs backup.url or backup.claimName" }}
 {{- end }}
-{{- if and (.Values.auth.kubernetes).enabled (not .Values.auth.secretName) }}
-{{- fail "auth.kubernetes.enabled needs auth.secretName" }}
+{{- if and (.Values.auth.kubernetes).enabled (not (or .Values.auth.secretName (include "parley.isSecured" .))) }}
+{{- fail "auth.kubernetes.enabled needs auth.secretName, if allowInsecure or tls.secretName is set" }}
+{{- end }}
+{{- if and (.Values.secret).name .Values.tls.secretName }}
+{{- fail "set either secret.name or tls.secretName, not both" }}
+{{- end }}
+{{- if and .Values.serviceMonitor.enabled (include "parley.isSecured" .) (not .Values.serviceMonitor.caSecretName) }}
+{{- fail "Prometheus needs the cluster's CA: put the output of `parley ca` in the key ca.crt of a Secret, and set serviceMonitor.caSecretName" }}
 {{- end }}
 {{- if and (.Values.auth.kubernetes).bindings (not (.Values.auth.kubernetes).enabled) }}
 {{- fail "auth.kubernetes.bindings needs auth.kubernetes.enabled" }}
@@ -68,7 +74,14 @@
 {{- with lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") }}
 {{- $old := splitList "," .data.PARLEY_JOIN | first }}
 {{- $new := include "parley.podURL" (list $ (print $name "-0")) }}
-{{- if ne $old $new }}
+{{- $secures := and (include "parley.isSecured" $) (eq (replace "http://" "https://" $old) $new) (ne $old $new) }}
+{{- if and $secures (ne (.data.HAS_SECRET | default "") "true") }}
+{{- fail "this release has no TLS: set allowInsecure=true to keep it open. To secure it afterwards, see `Secure an open release` on the manual's page Kubernetes" }}
+{{- end }}
+{{- if and $secures (not ($.Values.secret).name) }}
+{{- fail "keep secret.name: the pods already have that secret" }}
+{{- end }}
+{{- if and (ne $old $new) (not $secures) }}
 {{- fail (printf "TLS and clusterDomain are fixed after installation: the member at %s cannot move to %s" $old $new) }}
 {{- end }}
 {{- $installed := .data.GENERATION | default 1 | int }}
