@@ -54,7 +54,7 @@ func refuseOpenData(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) 
     throw StartError.usage(
         "the data in \(configuration.dataDirectory) has no authentication, so \(risk): add --allow-insecure "
             + "(PARLEY_ALLOW_INSECURE=true) to run as before the upgrade to 0.6.0, and keep it until you "
-            + "have secured the cluster (see /help/upgrades)")
+            + "have secured the cluster (see Upgrades in the manual)")
 }
 
 /// Opens the configured data directory. The configured members apply only to the first start; afterwards the

@@ -250,7 +250,7 @@ package final class ConnectionAdmission: Sendable {
     /// Security warnings for a node that is reachable from other machines.
     package var securityWarnings: [String] {
         guard !exposedAddresses.isEmpty else { return [] }
-        var warnings: [String] = usesTLS ? [] : ["requests are not encrypted: see /help/encryption"]
+        var warnings: [String] = usesTLS ? [] : ["requests are not encrypted: see /help/security"]
         switch exposure {
         case .servesAnyone?:
             let list: String = exposedAddresses.joined(separator: ", ")

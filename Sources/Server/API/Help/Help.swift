@@ -429,7 +429,8 @@ enum Help {
         (
             "security",
             """
-            All clients have full access until authentication is enabled:
+            Without authentication, a node serves only its own machine, or with --allow-insecure any client.
+            --secret-file gives a cluster TLS and authentication (see parley secret --help). Or enable it by hand:
 
             T=$(curl -sX POST $P/auth/bootstrap | jq -r .token)      the first administrator's token; shown only once
             A="Authorization: Bearer $T"
@@ -448,7 +449,7 @@ enum Help {
 
             curl -H "$A" -X PUT $P/auth/limits/zoe --json '{"requests_per_s":50,"connections":10}'    limits per node
             curl -H "$A" -X PUT "$P/auth/quotas/app/?max_bytes=100000000"                          a quota for app/
-            curl -H "$A" "$P/audit?user=zoe"                         zoe's changes and rejected requests on this node
+            curl -H "$A" "$P/audit?user=zoe"                         zoe's changes and rejected requests; key=K: who changed K
 
             To encrypt traffic with TLS, give each node a certificate:
 
