@@ -32,3 +32,13 @@ package struct IssuerURL: Hashable, Sendable {
     /// The URL without a trailing slash.
     package var base: String { target.hasSuffix("/") ? String(text.dropLast()) : text }
 }
+
+/// Returns `spiffe://` and the trust domain's name, or nil if the text is no SPIFFE ID.
+package func trustDomain(ofSPIFFEID text: String) -> String? {
+    let scheme: String = "spiffe://"
+    guard text.utf8.starts(with: scheme.utf8) else { return nil }
+    let name: [UInt8] = Array(text.utf8.dropFirst(scheme.utf8.count).prefix { $0 != UInt8(ascii: "/") })
+    let allowed: [UInt8] = Array("abcdefghijklmnopqrstuvwxyz0123456789.-_".utf8)
+    guard !name.isEmpty, name.allSatisfy({ allowed.contains($0) }) else { return nil }
+    return scheme + String(decoding: name, as: UTF8.self)
+}

@@ -2,7 +2,7 @@ import Cryptography
 import JSON
 import Primitives
 
-/// An issuer's signing keys, from a JWKS (RFC 7517) or from PEM public keys.
+/// An issuer's signing keys, from a JWKS (RFC 7517), a SPIFFE bundle or PEM public keys.
 package struct KeySet {
     private struct Key {
         let value: PublicKey
@@ -11,6 +11,7 @@ package struct KeySet {
     }
 
     package static let maxBytes: Int = 128 << 10
+    package static let empty: String = #"{"keys":[]}"#
     private static let maxKeys: Int = 64
 
     private let keys: [Key]
@@ -57,7 +58,7 @@ package struct KeySet {
             // Some issuers add padding.
             json[name]?.string.flatMap { Base64.decode($0.utf8.prefix { $0 != UInt8(ascii: "=") }, .urlSafe) }
         }
-        if let use = json["use"], use.string != "sig" { return nil }
+        if let use = json["use"], use.string != "sig", use.string != "jwt-svid" { return nil }
         if let operations = json["key_ops"]?.elements, !operations.contains(.string("verify")) { return nil }
         let type: String? = json["kty"]?.string
         let curveName: String = json["crv"]?.string ?? ""

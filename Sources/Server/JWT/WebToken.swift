@@ -10,6 +10,8 @@ package struct IdentityError: Error {
     package var staleIssuers: [String] = []
     /// Whether an issuer has a key with the token's id, so that a newer key is unlikely to help.
     package var isKeyKnown: Bool = false
+    /// Whether the issuer has failed, so that the same person may succeed later.
+    package var isOutage: Bool = false
     /// The login that takes away the roles of the token's user.
     package var withdrawal: LogInIdentity?
 
@@ -28,7 +30,7 @@ package struct WebToken {
 
     let algorithm: SignatureAlgorithm
     let keyID: String?
-    let claims: JSONValue
+    var claims: JSONValue
     let signedBytes: [UInt8]
     let signature: [UInt8]
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import CLISupport
 import JSON
 import ParleyClient
+import Text
 
 private let maxKeyFileBytes: Int = 1 << 20
 
@@ -46,12 +47,30 @@ struct IssuerSubcommand: ParsableCommand, ListedResource {
             help: ArgumentHelp(
                 "The authorities of the issuer's certificate. (default: the system's)", valueName: "file"))
         var issuerCa: String?
-        @Option(help: ArgumentHelp("A public OIDC client, which enables single sign-on.", valueName: "id"))
+        @Option(help: ArgumentHelp("An OIDC client, which enables single sign-on.", valueName: "id"))
         var clientId: String?
+        @Option(
+            help: ArgumentHelp(
+                "The file with that client's secret. (default: keep the stored one)", valueName: "file"))
+        var clientSecretFile: String?
+        @Flag(help: "Remove the stored client secret.") var noClientSecret: Bool = false
         @Option(help: ArgumentHelp("A scope to request besides openid; may be repeated.", valueName: "scope"))
         var scope: [String] = []
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func validate() throws {
+            guard clientSecretFile == nil || clientId != nil && !noClientSecret else {
+                throw ValidationError(
+                    "--client-secret-file needs --client-id, and excludes --no-client-secret")
+            }
+        }
+
+        private func clientSecret() throws(CommandFailure) -> JSONValue {
+            guard let clientSecretFile else { return noClientSecret ? .bool(false) : .null }
+            return .string(
+                secretText(try JSONInput.contents(ofFile: clientSecretFile, limit: maxKeyFileBytes)))
+        }
 
         func run() throws {
             var texts: [(name: String, value: String?)] = [
@@ -66,6 +85,7 @@ struct IssuerSubcommand: ParsableCommand, ListedResource {
                 [
                     "aliases": .array(alias.map(JSONValue.string)),
                     "scopes": .array(scope.map(JSONValue.string)),
+                    "client_secret": try clientSecret(),
                 ])
             try creation.send(
                 .json("PUT", ParleyRequest.path(path, name), json), name, connection)
@@ -97,7 +117,7 @@ struct BindingSubcommand: ParsableCommand, ListedResource {
               parley binding set staff --issuer k8s --user-claim email --group ops=admin
               parley binding remove staff
 
-            Narrowing or removing a binding revokes its tokens.
+            A change applies at once to those who are logged in.
             """,
         subcommands: [List.self, ShowListed<Self>.self, Change.self, Remove.self],
         defaultSubcommand: List.self)
@@ -163,7 +183,7 @@ struct BindingSubcommand: ParsableCommand, ListedResource {
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "remove", abstract: "Remove a binding, and revoke its tokens.")
+            commandName: "remove", abstract: "Remove a binding, and the access that it has given.")
         @Argument(help: "The binding's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -176,6 +196,7 @@ private func settings(_ texts: [(name: String, value: String?)], _ values: KeyVa
     -> [UInt8]
 {
     var members: [JSONValue.Member] = values.map { JSONValue.Member($0.key, $0.value) }
+    members.removeAll(where: \.value.isNull)
     for case (let name, let text?) in texts { members.append(JSONValue.Member(name, .string(text))) }
     return JSONValue.object(members).serialized()
 }

@@ -56,11 +56,12 @@ struct SingleSignOn: ParsableArguments {
                 .failure, "the provider refused the login: \(Terminal.printable(cause.rawBytes))")
         }
         // The node compares the states, so that a mismatch is audited.
-        let fields: [(String, String)] = [
+        var fields: [(String, String)] = [
             ("issuer", provider.text("issuer") ?? ""), ("code", code), ("code_verifier", verifier),
             ("redirect_uri", listener.uri), ("nonce", nonce), ("state", state),
             ("returned_state", redirect["state"] ?? ""),
         ]
+        if let name = redirect["iss"] { fields.append(("returned_issuer", name)) }
         let body: [UInt8] = JSONValue.object(fields.map { JSONValue.Member($0.0, .string($0.1)) })
             .serialized()
         return try withClientErrors { () throws(ClientError) in

@@ -227,7 +227,18 @@ extension FieldVisitor {
         try check(!unused, "", "has unknown flags")
     }
 
-    /// The same with a further field, which a third bit marks.
+    /// The same for an optional text, whose encoding begins with such a flag.
+    mutating func hidden<Value: BinaryCodable & Equatable>(
+        _ text: inout String?, extendedBy value: inout Value, unless absent: Value
+    ) throws(Failure) {
+        var isPresent: Bool = text != nil
+        var content: String = text ?? ""
+        try hidden(&isPresent, extendedBy: &value, unless: absent)
+        if isPresent { try hidden(&content) }
+        text = isPresent ? content : nil
+    }
+
+    /// The same for a flag with a further field, which a third bit marks.
     mutating func hidden<First: BinaryCodable & Equatable, Second: BinaryCodable & Equatable>(
         _ flag: inout Bool, extendedBy first: inout First, unless absentFirst: First,
         and second: inout Second, unless absentSecond: Second

@@ -82,9 +82,15 @@ final class IdentityLogins: EnvironmentAccess {
         }
         let settings: IdentitySettings = core.keyspace.access.identities
         guard let issuer = settings.issuers[signOn.issuer], issuer.clientID != nil,
-            let endpoint = settings.metadata[issuer.name]?.tokenEndpoint
+            let metadata = settings.metadata[issuer.name], let endpoint = metadata.tokenEndpoint
         else {
             return refuse(attempt, Problem(.unauthenticated, "no issuer of that name offers single sign-on"))
+        }
+        // RFC 9207: a code from another provider must not reach this one.
+        guard signOn.returnedIssuer.map(issuer.isKnown) ?? !metadata.features.identifiesRedirects else {
+            let fault: String = signOn.returnedIssuer == nil ? "is missing" : "is another one"
+            let detail: String = "the redirect must name the issuer '\(issuer.name)', but its iss \(fault)"
+            return refuse(attempt, Problem(.unauthenticated, detail))
         }
         let address: String = attempt.ticket.client.address
         guard codesByIssuer.allows(issuer.name, at: now), codesByAddress.allows(address, at: now) else {
@@ -95,13 +101,14 @@ final class IdentityLogins: EnvironmentAccess {
         let isWanted: () -> Bool = { [transport] in transport.isWaiting(attempt.handle) }
         requests.run(.redemption(issuer: issuer.name), at: issuer, while: isWanted) {
             client throws(Problem) in
-            try client.redeem(signOn, at: endpoint)
+            try client.redeem(signOn, at: endpoint, metadata.features)
         } then: { [weak self] result in
             switch result {
-            case .success(let token):
-                self?.discovery.recordSignOn(at: issuer.name, failure: nil)
-                self?.verify(
-                    IdentityVerifier(token, for: .signOn(issuer: issuer.name, nonce: signOn.nonce)), attempt)
+            case .success(let (token, userInfo)):
+                self?.discovery.recordSignOn(at: issuer.name, failure: userInfo.failureReason)
+                let purpose: IdentityVerifier.Purpose = .signOn(
+                    issuer: issuer.name, nonce: signOn.nonce, userInfo: userInfo)
+                self?.verify(IdentityVerifier(token, for: purpose), attempt)
             case .failure(let problem):
                 if problem.code == .issuerUnavailable {
                     self?.discovery.recordSignOn(at: issuer.name, failure: problem.detail)
@@ -135,7 +142,7 @@ final class IdentityLogins: EnvironmentAccess {
                 guard let login = error.withdrawal else {
                     return refreshKeys(after: error, verifier, attempt)
                 }
-                withdrawRoles(login, attempt, because: error.reason)
+                withdrawRoles(login, attempt, because: Problem(.unauthenticated, error.reason))
             }
         }
     }
@@ -146,7 +153,8 @@ final class IdentityLogins: EnvironmentAccess {
         else {
             let failure: Problem? =
                 error.staleIssuers.isEmpty || error.isKeyKnown ? nil : attempt.refreshFailure
-            return refuse(attempt, failure ?? Problem(.unauthenticated, error.reason))
+            let code: ProblemCode = error.isOutage ? .issuerUnavailable : .unauthenticated
+            return refuse(attempt, failure ?? Problem(code, error.reason))
         }
         discovery.refresh(issuer) { [weak self] failure in
             var next: Attempt = attempt
@@ -157,31 +165,33 @@ final class IdentityLogins: EnvironmentAccess {
     }
 
     private func finish(_ verified: LogInIdentity, _ attempt: Attempt) {
-        let user: BoundUser = verified.user
-        if let rejection = verified.rejection(in: core.keyspace) {
-            return refuse(attempt, HTTPAPI.problem(rejection))
+        var login: LogInIdentity = verified.decodable(in: core.keyspace)
+        let user: BoundUser = login.user
+        if let rejection = login.rejection(in: core.keyspace) {
+            var reason: Problem = HTTPAPI.problem(rejection)
+            if case .identity(.userTaken, _) = rejection,
+                core.keyspace.boundUser(user.name)?.issuer == user.issuer
+            {
+                reason = Problem(
+                    reason.code,
+                    "\(reason.detail): if '\(user.subject)' is the same person, an administrator can give it "
+                        + "the user with parley user relink")
+            }
+            return withdrawRoles(login, attempt, because: reason)
         }
-        guard let timeToLive = verified.token.timeToLive else {
-            return withdrawRoles(verified, attempt, because: "no group of '\(user.name)' is mapped to a role")
+        guard let timeToLive = login.token.timeToLive else {
+            let reason: String = "no group of '\(user.name)' is mapped to a role"
+            return withdrawRoles(login, attempt, because: Problem(.unauthenticated, reason))
         }
         attempt.ticket.principal = Principal(user: user.name)
-        var login: LogInIdentity = verified
         login.token.timeToLive = min(timeToLive, core.keyspace.access.maxTokenLifetime(of: user.name) ?? .max)
         attempt.commit(login)
     }
 
-    /// The earlier tokens of a user that has left its last group must lose their roles too.
-    private func withdrawRoles(_ login: LogInIdentity, _ attempt: Attempt, because reason: String) {
-        let problem: Problem = Problem(.unauthenticated, reason)
-        let hasRoles: Bool = core.keyspace.access.users[login.user.name]?.roles.isEmpty == false
-        // The groups are stored even so, or an older JWT could bring the roles back.
-        guard login.rejection(in: core.keyspace) == nil,
-            let stored = core.keyspace.boundUser(login.user.name),
-            hasRoles || stored.groupsHash != login.user.groupsHash
-        else {
-            return refuse(attempt, problem)
-        }
-        submitter.submit(.act(login), by: nil, deadline: now + Self.timeout) { [weak self] _ in
+    /// Refuses a login once the subject's earlier tokens have lost the roles that its claims no longer give.
+    private func withdrawRoles(_ login: LogInIdentity, _ attempt: Attempt, because problem: Problem) {
+        guard let withdrawal = login.withdrawal(in: core.keyspace) else { return refuse(attempt, problem) }
+        submitter.submit(.act(withdrawal), by: nil, deadline: now + Self.timeout) { [weak self] _ in
             self?.refuse(attempt, problem)
         }
     }

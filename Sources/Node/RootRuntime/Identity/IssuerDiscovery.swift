@@ -9,6 +9,8 @@ import Store
 final class IssuerDiscovery: LoopComponent {
     private struct Status {
         let issuer: Issuer
+        /// Whether the last fetch had to omit the issuer's features, because the cluster was being upgraded.
+        var lacksFeatures: Bool = false
         var nextFetch: Instant = .zero
         var failure: String?
     }
@@ -75,7 +77,9 @@ final class IssuerDiscovery: LoopComponent {
         nextReview = now + Self.reviewInterval
         reviewedVersion = core.keyspace.access.version
         let issuers: [String: Issuer] = core.keyspace.access.identities.issuers
-        statuses = statuses.filter { issuers[$0.key] == $0.value.issuer }
+        statuses = statuses.filter { name, status in
+            issuers[name] == status.issuer && !(status.lacksFeatures && core.keyspace.storesProviderDetails)
+        }
         signOnFailures = signOnFailures.filter { issuers[$0.key] != nil && now < $0.value.until }
         for issuer in issuers.values.sorted(by: { $0.name < $1.name }) where issuer.needsDiscovery {
             let status: Status = statuses[issuer.name] ?? Status(issuer: issuer)
@@ -93,16 +97,19 @@ final class IssuerDiscovery: LoopComponent {
             try client.discover()
         } then: { [weak self] result in
             switch result {
-            case .success(let metadata): self?.store(metadata, of: issuer)
+            case .success(let found): self?.store(found, of: issuer)
             case .failure(let problem): self?.finish(issuer, problem)
             }
         }
     }
 
-    private func store(_ metadata: IssuerMetadata, of issuer: Issuer) {
+    private func store(_ found: IssuerClient.Discovery, of issuer: Issuer) {
+        let lacksFeatures: Bool = !core.keyspace.storesProviderDetails
+        var metadata: IssuerMetadata = found.metadata
+        if lacksFeatures { metadata.features = IssuerMetadata.Features() }
         let settings: IdentitySettings = core.keyspace.access.identities
         guard settings.issuers[issuer.name] == issuer, settings.metadata[issuer.name] != metadata else {
-            return finish(issuer, nil)
+            return finish(issuer, nil, defect: found.defect, lacksFeatures: lacksFeatures)
         }
         var action: RecordIssuerMetadata = RecordIssuerMetadata()
         action.issuer = issuer.name
@@ -111,16 +118,23 @@ final class IssuerDiscovery: LoopComponent {
         submitter.submit(.act(action), by: nil, deadline: now + Self.commitTimeout) { [weak self] result in
             let isStored: Bool = (try? result.get())?.output(AccessChange.self) != nil
             let detail: String = "the cluster could not store the keys of the issuer '\(issuer.name)'"
-            self?.finish(issuer, isStored ? nil : Problem(.issuerUnavailable, detail))
+            self?.finish(
+                issuer, isStored ? nil : Problem(.issuerUnavailable, detail), defect: found.defect,
+                lacksFeatures: lacksFeatures)
         }
     }
 
-    private func finish(_ issuer: Issuer, _ problem: Problem?) {
+    /// A defect is reported like a failure, but the stored keys are current, so waiting logins get a verdict.
+    private func finish(
+        _ issuer: Issuer, _ failure: Problem?, defect: Problem? = nil, lacksFeatures: Bool = false
+    ) {
+        let problem: Problem? = failure ?? defect
         let hadFailed: Bool = statuses[issuer.name]?.failure != nil
         if let problem, !hadFailed { report(.warning(problem.detail)) }
         if problem == nil, hadFailed { report(.notice("the issuer '\(issuer.name)' is available again")) }
         let interval: Instant.TimeAmount = problem == nil ? Self.refreshInterval : Self.retryInterval
-        statuses[issuer.name] = Status(issuer: issuer, nextFetch: now + interval, failure: problem?.detail)
-        for completion in waiting.removeValue(forKey: issuer.name) ?? [] { completion(problem) }
+        statuses[issuer.name] = Status(
+            issuer: issuer, lacksFeatures: lacksFeatures, nextFetch: now + interval, failure: problem?.detail)
+        for completion in waiting.removeValue(forKey: issuer.name) ?? [] { completion(failure) }
     }
 }

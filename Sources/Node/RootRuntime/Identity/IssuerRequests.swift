@@ -41,7 +41,8 @@ final class IssuerRequests: LoopComponent {
         guard let pool, pending.count(where: { $0.kind == kind }) < Self.maxPending else {
             return completion(.failure(Problem(.overloaded, "too many requests to issuers are in flight")))
         }
-        let client: IssuerClient = IssuerClient(issuer: issuer, tokenFiles: configuration.issuerTokenFiles)
+        let client: IssuerClient = IssuerClient(
+            issuer: issuer, tokenFiles: configuration.issuerTokenFiles, proxy: configuration.issuerProxy)
         let task = BackgroundTask<Result<Value, Problem>>(
             on: WorkerPool(sharing: pool, tenant: "\(kind)")
         ) { isCancelled in

@@ -21,6 +21,8 @@ package struct SignOn: Sendable {
     package let nonce: String
     /// Whether the redirect carried the state that the client had chosen.
     package let hasOwnState: Bool
+    /// The redirect's parameter `iss` (RFC 9207).
+    package let returnedIssuer: String?
 }
 
 extension RouteEntry {
@@ -38,7 +40,10 @@ extension RouteEntry {
         },
         login(
             "signOn", "/auth/sso",
-            ["issuer", "code", "code_verifier", "redirect_uri", "nonce", "state", "returned_state"]
+            [
+                "issuer", "code", "code_verifier", "redirect_uri", "nonce", "state", "returned_state",
+                "returned_issuer",
+            ]
         ) { body throws(Problem) in
             .code(
                 SignOn(
@@ -46,7 +51,8 @@ extension RouteEntry {
                     code: Redacted(Array(try body.required("code", maxBytes: WebToken.maxBytes).utf8)),
                     verifier: Redacted(Array(try body.required("code_verifier").utf8)),
                     redirectURI: try body.required("redirect_uri"), nonce: try body.required("nonce"),
-                    hasOwnState: try body.required("state") == body.text("returned_state")))
+                    hasOwnState: try body.required("state") == body.text("returned_state"),
+                    returnedIssuer: try body.text("returned_issuer")))
         },
     ]
 
@@ -103,6 +109,11 @@ extension Problem {
         case .tooManyBindings:
             self.init(.quotaExceeded, "a cluster has at most \(Store.Limits.bindings) bindings")
         case .userNotLocal: self = .invalid("user", "must be a local user, but a binding created '\(name)'")
+        case .clientSecretNeeded:
+            self = .invalid(
+                "client_secret",
+                "must be given again, or removed, when the URL or client of '\(name)' changes: use parley "
+                    + "issuer set with --client-secret-file or --no-client-secret")
         case .boundUserPassword:
             self.init(.permissionDenied, "'\(name)' logs in through an issuer, and cannot have a password")
         case .settingsChanged:
@@ -115,6 +126,32 @@ extension Problem {
         case .outdatedGroups:
             self.init(
                 .unauthenticated, "'\(name)' has logged in with a newer JWT (iat) that has other groups")
+        case .suspended: self.init(.unauthenticated, "'\(name)' is suspended")
+        case .issuedBeforeCutoff:
+            self.init(
+                .unauthenticated,
+                "'\(name)' was removed, or has logged in with a newer JWT that gives fewer roles: it needs a "
+                    + "JWT that was issued (iat) after that")
+        case .tooManyUsers:
+            self.init(
+                .quotaExceeded,
+                "the issuer '\(name)' has reached its quota of users, and all of them are in use")
+        case .otherServiceAccount:
+            self.init(
+                .unauthenticated,
+                "the binding '\(name)' belongs to an earlier service account of that name: remove and "
+                    + "set it again, or match the claim \(SubjectClaims.serviceAccountUID)")
+        case .rolesFollowBindings:
+            self.init(
+                .permissionDenied,
+                "the roles of '\(name)' follow from its groups: change a binding, or suspend the user")
+        case .tokenNeedsLogin:
+            self.init(
+                .permissionDenied,
+                "'\(name)' logs in through an issuer, so only such a login can create a token for it")
+        case .mustResumeFirst:
+            self.init(.permissionDenied, "'\(name)' is suspended: this needs parley user resume first")
+        case .userIsLocal: self = .invalid("subject", "is only for users of issuers, but '\(name)' is local")
         case .userTaken:
             self.init(
                 .unauthenticated, "the user '\(name)' is local, or belongs to another issuer or subject")

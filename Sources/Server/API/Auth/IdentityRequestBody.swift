@@ -6,7 +6,7 @@ import Store
 
 extension AuthRequestBody {
     static let issuerMembers: [String] = [
-        "url", "audience", "aliases", "keys", "ca", "client_id", "scopes",
+        "url", "audience", "aliases", "keys", "ca", "client_id", "client_secret", "scopes",
     ]
     static let bindingMembers: [String] = [
         "issuer", "claims", "ttl", "user", "user_claim", "groups_claim", "groups",
@@ -22,7 +22,12 @@ extension AuthRequestBody {
         var issuer: Issuer = Issuer()
         issuer.name = name
         issuer.url = try required("url")
-        guard IssuerURL(issuer.url) != nil, !issuer.url.contains("?") else {
+        if trustDomain(ofSPIFFEID: issuer.url) == issuer.url {
+            guard json["keys"] != nil, json["client_id"] == nil else {
+                throw Problem.invalid(
+                    "url", "is a SPIFFE trust domain, which needs keys and has no client_id")
+            }
+        } else if IssuerURL(issuer.url) == nil || issuer.url.contains("?") {
             throw Problem.invalid("url", "\(IssuerURL.rule), without a user, query or fragment")
         }
         issuer.audience = try required("audience")
@@ -42,7 +47,19 @@ extension AuthRequestBody {
         guard issuer.scopes.isEmpty || issuer.clientID != nil else {
             throw Problem.invalid("scopes", "need a client_id")
         }
+        issuer.clientSecret = try clientSecret()
         return issuer
+    }
+
+    /// As for a password, `false` removes it.
+    private func clientSecret() throws(Problem) -> Redacted? {
+        if json["client_secret"]?.bool == false { return Redacted([]) }
+        guard let text = try optional("client_secret") else { return nil }
+        guard json["client_id"] != nil else { throw Problem.invalid("client_secret", "needs a client_id") }
+        guard text.utf8.allSatisfy({ (32...126).contains($0) }) else {
+            throw Problem.invalid("client_secret", "must be one line of printable ASCII")
+        }
+        return Redacted(Array(text.utf8))
     }
 
     func binding(named name: String) throws(Problem) -> ClaimBinding {
@@ -57,13 +74,16 @@ extension AuthRequestBody {
         binding.groups = try groups()
         let userClaim: String? = try optional("user_claim")
         let groupsClaim: String? = try optional("groups_claim")
-        if let user = try text("user") {
-            binding.user = try self.name("user", or: user)
+        let isRestricted: Bool = binding.claims.contains(where: Self.restrictsSubjects)
+        if let user = try userName() {
+            binding.user = user
             guard userClaim == nil, groupsClaim == nil, binding.groups.isEmpty else {
                 throw Problem.invalid("user", "excludes user_claim, groups_claim and groups")
             }
-            guard binding.claims.contains(where: { $0.pattern != "*" }) else {
-                throw Problem.invalid("claims", "must restrict at least one claim, such as sub")
+            guard isRestricted else {
+                throw Problem.invalid(
+                    "claims",
+                    "must restrict at least one claim, such as sub: these admit all of the issuer's JWTs")
             }
             return binding
         }
@@ -73,7 +93,25 @@ extension AuthRequestBody {
         }
         binding.userClaim = userClaim
         binding.groupsClaim = groupsClaim ?? "groups"
+        guard isRestricted || !Self.isCommon(claim: binding.groupsClaim) else {
+            throw Problem.invalid(
+                "groups_claim", "is the same in all of the issuer's JWTs: also restrict a claim")
+        }
         return binding
+    }
+
+    /// Whether a claim describes the JWT and not its subject. A client chooses its own audience.
+    private static func isCommon(claim: String) -> Bool {
+        let name: Substring? = claim.hasPrefix("/") ? claim.split(separator: "/").first : claim[...]
+        return ["aud", "iss", "exp", "iat", "nbf", "jti", "typ", "ver", "email_verified"].contains(name ?? "")
+    }
+
+    private static func restrictsSubjects(_ claim: ClaimBinding.Claim) -> Bool {
+        guard claim.pattern != "*", !isCommon(claim: claim.name) else { return false }
+        // Every subject of GitHub, GitLab, Kubernetes or SPIFFE begins with one of these.
+        let schemes: [String] = ["repo:", "project_path:", "system:serviceaccount:", "spiffe://"]
+        return SubjectClaims.canonicalName(claim.name) != "sub" || !claim.pattern.hasSuffix("*")
+            || !schemes.contains { claim.matches($0.utf8) }
     }
 
     func required(_ name: String, maxBytes: Int = maxTextBytes) throws(Problem) -> String {

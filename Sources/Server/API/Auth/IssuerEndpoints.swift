@@ -27,7 +27,8 @@ extension RouteEntry {
         write(
             "putIssuer", .put, "/auth/issuers/{issuer}", .of(PutIssuer.self),
             render: { (reply: Reply<PutIssuer>) in
-                .json(reply.output.isNew ? 201 : 200) { write(issuer: reply.action.issuer, to: &$0) }
+                // The action does not show whether a stored secret was kept.
+                .json(reply.output.isNew ? 201 : 200) { write(settingsOf: reply.action.issuer, to: &$0) }
             }
         ) { api, request throws(Problem) in
             let body: AuthRequestBody = try AuthRequestBody(request, api, AuthRequestBody.issuerMembers)
@@ -92,6 +93,11 @@ extension RouteEntry {
     }
 
     private static func write(issuer: Issuer, to json: inout JSONWriter) {
+        write(settingsOf: issuer, to: &json)
+        if issuer.clientID != nil { json.field("has_client_secret", issuer.clientSecret != nil) }
+    }
+
+    private static func write(settingsOf issuer: Issuer, to json: inout JSONWriter) {
         json.field("name", issuer.name)
         json.field("url", issuer.url)
         json.field("audience", issuer.audience)

@@ -40,5 +40,6 @@ export async function finish(query) {
         throw new Error(`The provider refused: ${query.get("error_description") ?? query.get("error")}`);
     }
     const fields = { ...attempt.fields, code: query.get("code"), returned_state: query.get("state") };
+    if (query.has("iss")) fields.returned_issuer = query.get("iss");
     return (await tell("POST", "/auth/sso", fields)).token;
 }

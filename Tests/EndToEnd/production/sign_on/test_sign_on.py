@@ -10,6 +10,7 @@ from subprocess import PIPE
 import pytest
 from fixture import programs
 from fixture.cluster import ADMIN, PASSWORD, USER, Cluster
+from fixture.issuer import Issuer
 from fixture.waiting import TIMEOUT_SECONDS, wait_until
 from vault import Vault, free_port
 
@@ -39,12 +40,13 @@ def console(cluster: Cluster) -> str:
 
 
 @pytest.fixture
-def vault(cluster: Cluster, tmp_path: Path) -> Iterator[Vault]:
+def vault(cluster: Cluster, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Vault]:
     server = Vault(tmp_path)
     try:
-        client = server.configure([console(cluster), f"http://127.0.0.1:{REDIRECT_PORT}/callback"])
+        redirect_uris = [console(cluster), f"http://127.0.0.1:{REDIRECT_PORT}/callback"]
+        client = server.configure(redirect_uris, getattr(request, "param", "confidential"))
         admin = cluster.client(user=ADMIN)
-        admin.put("/auth/issuers/vault", {"url": server.url, "audience": "parley", "client_id": client, "scopes": ["profile"]})
+        admin.put("/auth/issuers/vault", {"url": server.url, "audience": "parley", "scopes": ["profile"]} | client)
         admin.put("/auth/bindings/staff", {"issuer": "vault", "user_claim": "name", "groups": {"developers": [USER]}})
         wait_until("the provider is offered", lambda: admin.get("/auth/sso").json()["items"])
         yield server
@@ -81,6 +83,7 @@ def test_console(cluster: Cluster) -> None:
 
 
 @pytest.mark.usefixtures("vault")
+@pytest.mark.parametrize("vault", ["public", "confidential"], indirect=True)
 def test_command_line(cluster: Cluster, tmp_path: Path) -> None:
     command = [cluster.binary, "login", "--sso", f"--redirect-port={REDIRECT_PORT}", "--wait=40s"]
     environment = programs.environment() | {
@@ -96,6 +99,31 @@ def test_command_line(cluster: Cluster, tmp_path: Path) -> None:
     assert login.returncode == 0, errors
     identity = cluster.client(token=token.strip()).get("/auth/whoami").json()
     assert (identity["user"], identity["roles"]) == ("ann", [USER])
+
+
+def test_console_passes_on_the_redirects_issuer(cluster: Cluster) -> None:
+    cluster.declare_fault()
+    admin = cluster.client(user=ADMIN)
+    for item in admin.get("/auth/issuers").json()["items"]:
+        admin.delete(f"/auth/issuers/{item['name']}")
+    with Issuer() as issuer, browser() as page:
+        issuer.client_secret = "a secret"
+        issuer.discovery |= {"authorization_response_iss_parameter_supported": True, "userinfo_endpoint": f"{issuer.url}/userinfo"}
+        issuer.person, issuer.user_info = {"sub": "1"}, issuer.person
+        settings = {"url": issuer.url, "audience": "parley", "client_id": "console", "client_secret": issuer.client_secret}
+        admin.put("/auth/issuers/mock", settings)
+        admin.put("/auth/bindings/mock", {"issuer": "mock", "user_claim": "email", "groups": {"developers": [USER]}})
+        wait_until("the provider is offered", lambda: admin.get("/auth/sso").json()["items"])
+        page(f"go {console(cluster)}")
+        outcomes = {
+            "https://other.test": 'text("#signin .problem").includes("another one")',
+            issuer.url: 'text(".who").startsWith("ann")',
+        }
+        for name, outcome in outcomes.items():
+            issuer.redirect_fields = {"iss": name}
+            page('until text("#providers") == "Sign in with mock"')
+            page('do click("#providers button")')
+            page(f"until {outcome}")
 
 
 def test_local_administrator_while_the_provider_is_down(cluster: Cluster, vault: Vault) -> None:

@@ -73,8 +73,8 @@ class Vault:
         self._log = home / "vault.log"
         self.url = self._origin + PROVIDER
 
-    def configure(self, redirect_uris: list[str]) -> str:
-        """Creates ann in the group developers, and a public client, whose id it returns."""
+    def configure(self, redirect_uris: list[str], client_type: str) -> dict[str, Any]:
+        """Creates ann in the group developers, and a client. Returns its id and secret, as an issuer's settings."""
         wait_until("Vault has started", lambda: "Root Token" in self._log.read_text())
         self._post("sys/auth/userpass", type="userpass")
         self._post("auth/userpass/users/ann", password=PASSWORD)
@@ -84,9 +84,10 @@ class Vault:
         template = '{"name": {{identity.entity.name}}, "groups": {{identity.entity.groups.names}}}'
         self._post("identity/oidc/scope/profile", template=template)
         client = "identity/oidc/client/parley"
-        self._post(client, client_type="public", redirect_uris=redirect_uris, assignments=["allow_all"])
+        self._post(client, client_type=client_type, redirect_uris=redirect_uris, assignments=["allow_all"])
         self._client.post(PROVIDER, {"issuer": self._origin, "allowed_client_ids": ["*"], "scopes_supported": ["profile"]})
-        return self._client.get(f"/v1/{client}").json()["data"]["client_id"]
+        data = self._client.get(f"/v1/{client}").json()["data"]
+        return {"client_id": data["client_id"], "client_secret": data.get("client_secret", False)}
 
     def stop(self) -> None:
         self._client.close()

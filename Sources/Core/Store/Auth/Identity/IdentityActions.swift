@@ -3,7 +3,7 @@ package import Primitives
 enum IdentityActions {
     static let all: [any Action.Type] = [
         PutIssuer.self, DeleteIssuer.self, PutBinding.self, DeleteBinding.self, RecordIssuerMetadata.self,
-        LogInIdentity.self,
+        LogInIdentity.self, SuspendUser.self, RelinkUser.self,
     ]
 }
 
@@ -12,6 +12,10 @@ public enum IdentityRejection: UInt8, StringEnumValue {
     case issuerNotFound = 1
     case bindingNotFound, tooManyIssuers, tooManyBindings, userNotLocal, boundUserPassword
     case settingsChanged, needsLocalCredential, userTaken, outdatedGroups
+    case clientSecretNeeded = 30
+    case suspended = 40
+    case issuedBeforeCutoff, tooManyUsers, otherServiceAccount
+    case rolesFollowBindings, tokenNeedsLogin, mustResumeFirst, userIsLocal
 }
 
 extension Limits {
@@ -38,8 +42,9 @@ package struct PutIssuer: AccessAction, AuthorizedAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
         guard state.hasCapacity else { throw .coordination(.full) }
-        let name: String = issuer.name
+        let name: String = self.issuer.name
         let old: Issuer? = state.access.identities.issuers[name]
+        let issuer: Issuer = try self.issuer.resolvingSecret(replacing: old)
         if let result = state.unchanged(name, if: old?.encoded == issuer.encoded) { return result }
         try state.checkSenderMayChangeTrust()
         guard old != nil || state.access.identities.issuers.count < Limits.issuers else {
@@ -47,7 +52,7 @@ package struct PutIssuer: AccessAction, AuthorizedAction {
         }
         try state.changeWithoutLockout { state in
             if let old {
-                if !issuer.covers(old) { state.revokeLogins(of: state.bindingNames(of: name)) }
+                if !issuer.covers(old) { state.revokeLogins(ofIssuer: name) }
                 if !issuer.isKnown(as: old.url) { state.removeUsers(of: name) }
                 if issuer.url != old.url || issuer.keyDigests != old.keyDigests {
                     state.removeMetadata(of: name)
@@ -121,12 +126,7 @@ package struct PutBinding: AccessAction, AuthorizedAction {
         guard old != nil || state.access.identities.bindings.count < Limits.bindings else {
             throw .access(.identity(.tooManyBindings, name: binding.name))
         }
-        let withdrawn: Set<String>? = binding.withdrawnRoles(since: old ?? binding)
-        if withdrawn?.isEmpty != true {
-            try state.changeWithoutLockout { $0.revokeLogins(of: [binding.name], withAnyOf: withdrawn) }
-        }
-        state.access.identities.bindings[binding.name] = binding
-        state.coordination.set(RowKey(.binding, binding.name), binding)
+        try state.replace(old, with: binding)
         return AccessChange {
             $0.name = binding.name
             $0.isNew = old == nil
@@ -187,81 +187,6 @@ package struct RecordIssuerMetadata: AccessAction {
     }
 }
 
-/// Creates a login token for a JWT that the proposing node has verified.
-package struct LogInIdentity: AccessAction {
-    package static let code: ActionCode = ActionCode(53, 65)
-
-    /// The ``IdentitySettings/epoch`` of the verification.
-    package var epoch: UInt64 = 0
-    /// Without a binding, the user only loses its roles.
-    package var user: BoundUser = BoundUser()
-    /// The roles of the user's groups; nil for a local user.
-    package var roles: [String]?
-    package var token: NewToken = NewToken()
-
-    package init() {}
-
-    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-        try f.hidden(&epoch)
-        try f.hidden(&user)
-        try f.hidden(&roles)
-        try f.hidden(&token)
-    }
-
-    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
-        nil  // Only nodes propose this action.
-    }
-
-    /// A node also checks this before it proposes the action, so that a refusal costs no log entry.
-    package func rejection(in state: Keyspace) -> AccessRejection? {
-        guard epoch == state.access.identities.epoch else {
-            return .identity(.settingsChanged, name: user.issuer)
-        }
-        // Deleting a local user deletes its bindings, which changes the epoch.
-        guard roles != nil else { return nil }
-        let exists: Bool = state.access.users[user.name] != nil
-        let owner: BoundUser? = state.boundUser(user.name)
-        guard exists else {
-            return state.hasUserCapacity || !state.idleUsers(limit: 1).isEmpty ? nil : .tooMany(Limits.users)
-        }
-        guard let owner, owner.issuer == user.issuer, owner.subject.hasSameBytes(as: user.subject) else {
-            return .identity(.userTaken, name: user.name)
-        }
-        let isOutdated: Bool = user.issuedAt < owner.issuedAt && user.groupsHash != owner.groupsHash
-        return isOutdated ? .identity(.outdatedGroups, name: user.name) : nil
-    }
-
-    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
-        if let rejection = rejection(in: state) { throw .access(rejection) }
-        guard let current = roles?.filter({ state.access.role($0) != nil }) else {
-            return try createToken(in: &state)
-        }
-        let isSame: Bool = current == state.access.users[user.name]?.roles
-        let created: AccessChange = try isSame ? createToken(in: &state) : logIn(with: current, in: &state)
-        var stored: BoundUser = user
-        stored.issuedAt = max(user.issuedAt, state.boundUser(user.name)?.issuedAt ?? 0)
-        state.coordination.set(RowKey(.boundUser, user.name), stored)
-        return created
-    }
-
-    private func logIn(with roles: [String], in state: inout Keyspace) throws(Rejection) -> AccessChange {
-        var changed: Keyspace = state
-        if state.access.users[user.name] == nil, !state.hasUserCapacity { changed.removeIdleUsers() }
-        try changed.changeWithoutLockout(only: user.name) { state in
-            state.setUser(user.name) { $0.roles = roles }
-        }
-        let created: AccessChange = try createToken(in: &changed)
-        state = changed
-        return created
-    }
-
-    private func createToken(in state: inout Keyspace) throws(Rejection) -> AccessChange {
-        guard let binding = user.bindings.first else { return AccessChange() }
-        return try state.createToken(
-            token, for: user.name, identity: TokenIdentity(binding: binding, subject: user.subject))
-    }
-}
-
 extension Keyspace {
     /// A namespace that is restored from the root group's backup must not keep the cluster's issuers.
     mutating func removeIssuers() {
@@ -282,12 +207,43 @@ extension Keyspace {
         coordination.remove(RowKey(.issuer, name))
     }
 
-    fileprivate func bindingNames(of issuer: String) -> Set<String> {
+    func bindingNames(of issuer: String) -> Set<String> {
         Set(access.identities.bindings.values.filter { $0.issuer == issuer }.map(\.name))
     }
 
-    /// With `roles`, users that have none of them stay logged in.
-    fileprivate mutating func revokeLogins(of bindings: Set<String>, withAnyOf roles: Set<String>? = nil) {
+    fileprivate mutating func replace(_ old: ClaimBinding?, with new: ClaimBinding) throws(Rejection) {
+        let withdrawn: Set<String>? = new.withdrawnRoles(since: old ?? new)
+        let isShorter: Bool = new.timeToLive < old?.timeToLive ?? 0
+        func store(in state: inout Keyspace) {
+            state.access.identities.bindings[new.name] = new
+            state.coordination.set(RowKey(.binding, new.name), new)
+        }
+        let isNarrower: Bool = withdrawn?.isEmpty != true
+        guard isNarrower || isShorter || rules.tracksSubjects && new.user == nil else {
+            return store(in: &self)
+        }
+        try changeWithoutLockout { state in
+            store(in: &state)
+            guard state.rules.tracksSubjects else {
+                return state.revokeLogins(of: [new.name], withAnyOf: isShorter ? nil : withdrawn)
+            }
+            if isNarrower { state.advanceIdentityEpoch() }
+            if withdrawn == nil { state.coordination.remove(RowKey(.boundAccount, new.name)) }
+            state.updateLogins(replacing: old.map { [$0] } ?? [], with: new)
+        }
+    }
+
+    /// The users keep their roles, so that replacing a key stops no schedule.
+    fileprivate mutating func revokeLogins(ofIssuer name: String) {
+        let bindings: Set<String> = bindingNames(of: name)
+        guard rules.tracksSubjects else { return revokeLogins(of: bindings) }
+        let issuers: [String: String] = access.identities.issuerOfUser
+        removeTokens { issuers[$0.user] == name || $0.identity.map { bindings.contains($0.binding) } == true }
+        advanceIdentityEpoch()
+    }
+
+    /// The rule before level 6. With `roles`, users that have none of them stay logged in.
+    private mutating func revokeLogins(of bindings: Set<String>, withAnyOf roles: Set<String>? = nil) {
         var users: [String] = boundUsers.filter { !bindings.isDisjoint(with: $0.bindings) }.map(\.name)
         if let roles { users.removeAll { roles.isDisjoint(with: access.users[$0]?.roles ?? []) } }
         for user in users { setUser(user) { $0.roles = [] } }
@@ -297,21 +253,30 @@ extension Keyspace {
             if names.contains(token.user) { return true }
             return roles == nil && token.identity.map { bindings.contains($0.binding) } == true
         }
+        advanceIdentityEpoch()
+    }
+
+    mutating func advanceIdentityEpoch() {
         access.identities.epoch += 1
         coordination.set(RowKey(.identityEpoch), access.identities.epoch)
     }
 
     fileprivate mutating func removeBindings(_ names: Set<String>) {
-        revokeLogins(of: names)
+        let old: [ClaimBinding] = names.sorted().compactMap { access.identities.bindings[$0] }
         for name in names.sorted() {
             access.identities.bindings[name] = nil
             coordination.remove(RowKey(.binding, name))
+            coordination.remove(RowKey(.boundAccount, name))
             coordination.remove(OwnerLabel.row(.binding, name))
         }
+        guard rules.tracksSubjects else { return revokeLogins(of: names) }
+        advanceIdentityEpoch()
+        updateLogins(replacing: old, with: nil)
     }
 
     fileprivate mutating func removeUsers(of issuer: String) {
         let users: Set<String> = Set(boundUsers.filter { $0.issuer == issuer }.map(\.name))
+        removeSubjects(of: issuer)
         for user in users.sorted() { removeUser(user) }
         removeTokens { users.contains($0.user) }
     }
@@ -319,53 +284,5 @@ extension Keyspace {
     fileprivate mutating func removeMetadata(of issuer: String) {
         access.identities.metadata[issuer] = nil
         coordination.remove(RowKey(.issuerMetadata, issuer))
-    }
-}
-
-// MARK: - Idle users
-
-// Logins create users, and nothing tells the cluster when a person or a job has gone. So at the limit of
-// users, those that are no longer in use make room for new ones.
-
-extension Limits {
-    /// For this long after its last login, no other subject can take a user's name.
-    static let idleUserMilliseconds: Int64 = 30 * 86_400_000
-    /// A removal makes all namespaces compare all users, so it takes this many at once.
-    fileprivate static let usersPerEviction: Int = 500
-}
-
-extension Keyspace {
-    fileprivate var hasUserCapacity: Bool { access.users.count < Limits.users }
-
-    /// Returns the users of logins that may be removed, with the least recent login first. A user stays
-    /// while it has a valid token, a schedule, or a setting that its next login would not restore.
-    fileprivate func idleUsers(limit: Int) -> [String] {
-        let cutoff: Int64 = lastTime.milliseconds - Limits.idleUserMilliseconds
-        let idle: [BoundUser] = boundUsers.filter { user in
-            user.issuedAt <= cutoff / 1_000
-                && access.users[user.name].map { $0.createdAt.milliseconds <= cutoff } == true
-        }
-        guard !idle.isEmpty else { return [] }
-        let owners: Set<String> = Set(schedules(limit: Limits.schedules).compactMap(\.owner))
-        var names: [String] = []
-        for user in idle.sorted(by: { ($0.issuedAt, $0.name) < ($1.issuedAt, $1.name) })
-        where names.count < limit && !owners.contains(user.name) && !isInUse(user.name) {
-            names.append(user.name)
-        }
-        return names
-    }
-
-    private func isInUse(_ user: String) -> Bool {
-        access.limits[user] != nil || access.maxTokenLifetime(of: user) != nil
-            || coordination.contains(OwnerLabel.row(.user, user))
-            || access.tokens.owned(by: user).contains { !$0.hasExpired(at: lastTime) }
-    }
-
-    fileprivate mutating func removeIdleUsers() {
-        for user in idleUsers(limit: Limits.usersPerEviction) {
-            removeUser(user)
-            revokeTokens(access.tokens.ids(of: user))
-        }
-        recordAccessChange()
     }
 }

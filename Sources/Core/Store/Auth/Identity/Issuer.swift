@@ -13,8 +13,10 @@ package struct Issuer: FieldCodable, Equatable {
     package var keyDigests: [[UInt8]] = []
     /// PEM certificates that replace the system's authorities.
     package var authorities: String?
-    /// The public OIDC client for single sign-on.
+    /// The OIDC client for single sign-on.
     package var clientID: String?
+    /// Nil for a public client. In ``PutIssuer``, nil keeps the stored secret, and an empty one removes it.
+    package var clientSecret: Redacted?
     package var scopes: [String] = []
 
     package init() {}
@@ -27,11 +29,32 @@ package struct Issuer: FieldCodable, Equatable {
         try f.hidden(&keys)
         try f.hidden(&keyDigests)
         try f.hidden(&authorities)
-        try f.hidden(&clientID)
+        try f.hidden(&clientID, extendedBy: &clientSecret, unless: nil)
         try f.hidden(&scopes)
     }
 
     package var needsDiscovery: Bool { keys == nil || clientID != nil }
+
+    /// The settings for an ETag, against which readers could otherwise test guesses of the secret.
+    var concealingSecret: Issuer {
+        var copy: Issuer = self
+        if clientSecret != nil { copy.clientSecret = Redacted([]) }
+        return copy
+    }
+
+    /// Returns the settings to store. A secret is kept only for the URL and client that it was given for.
+    func resolvingSecret(replacing old: Issuer?) throws(Rejection) -> Issuer {
+        var stored: Issuer = self
+        if clientID == nil || clientSecret?.bytes.isEmpty == true {
+            stored.clientSecret = nil
+        } else if clientSecret == nil, let old, old.clientSecret != nil {
+            guard url.hasSameBytes(as: old.url), clientID == old.clientID else {
+                throw .access(.identity(.clientSecretNeeded, name: name))
+            }
+            stored.clientSecret = old.clientSecret
+        }
+        return stored
+    }
 
     package func isKnown(as identifier: String) -> Bool {
         ([url] + aliases).contains(where: identifier.hasSameBytes)
@@ -47,16 +70,34 @@ package struct Issuer: FieldCodable, Equatable {
 
 /// The last result of an issuer's discovery. It is replicated, so that every node has it during an outage.
 package struct IssuerMetadata: FieldCodable, Equatable {
+    /// The part that exists from level 6.
+    package struct Features: FieldCodable, Equatable {
+        package var userInfoEndpoint: String?
+        /// Whether the token endpoint takes a client secret only in the body (`client_secret_post`).
+        package var needsSecretInBody: Bool = false
+        /// Whether each redirect has the parameter `iss` (RFC 9207).
+        package var identifiesRedirects: Bool = false
+
+        package init() {}
+
+        package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+            try f.hidden(&userInfoEndpoint)
+            try f.hidden(&needsSecretInBody)
+            try f.hidden(&identifiesRedirects)
+        }
+    }
+
     package var keys: String?
     package var authorizationEndpoint: String?
     package var tokenEndpoint: String?
+    package var features: Features = Features()
 
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&keys)
         try f.hidden(&authorizationEndpoint)
-        try f.hidden(&tokenEndpoint)
+        try f.hidden(&tokenEndpoint, extendedBy: &features, unless: Features())
     }
 }
 
@@ -67,6 +108,9 @@ package struct IdentitySettings: Sendable {
     package var bindings: [String: ClaimBinding] = [:]
     /// Counts the changes that revoked tokens. A login that was verified before one must not be applied.
     package var epoch: UInt64 = 0
+    /// The users that logins have created, and their number by issuer.
+    private(set) var issuerOfUser: [String: String] = [:]
+    private(set) var userCounts: [String: Int] = [:]
 
     package init() {}
 
@@ -75,17 +119,29 @@ package struct IdentitySettings: Sendable {
         guard let issuers: [String: Issuer] = Access.read(.issuer, state),
             let metadata: [String: IssuerMetadata] = Access.read(.issuerMetadata, state),
             let bindings: [String: ClaimBinding] = Access.read(.binding, state),
-            let _: [String: BoundUser] = Access.read(.boundUser, state),
+            let users: [String: BoundUser] = Access.read(.boundUser, state),
             let epoch = state.singleton(.identityEpoch, or: UInt64.zero)
         else { return nil }
         self.issuers = issuers
         self.metadata = metadata
         self.bindings = bindings
         self.epoch = epoch
+        for (name, user) in users { setIssuer(user.issuer, ofUser: name) }
+    }
+
+    mutating func setIssuer(_ issuer: String?, ofUser user: String) {
+        if let old = issuerOfUser[user], let count = userCounts[old] {
+            userCounts[old] = count > 1 ? count - 1 : nil
+        }
+        issuerOfUser[user] = issuer
+        if let issuer { userCounts[issuer, default: 0] += 1 }
     }
 }
 
 extension Keyspace {
+    /// Whether every member can decode a client secret and an issuer's features.
+    package var storesProviderDetails: Bool { rules.storesProviderDetails }
+
     package func issuers(after cursor: String?, limit: Int) -> [Issuer] {
         coordination.resources(.issuer, after: cursor, limit: limit)
     }
