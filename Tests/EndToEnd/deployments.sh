@@ -99,7 +99,7 @@ reset
 start_unit() {
     read -ra settings < <(sed -n 's/^Environment=//p' "$packaging/parley.service" | sed 's/%H/alpha/; s|%S|/var/lib|')
     mapfile -t -O ${#settings[@]} settings < <(parley --experimental-dump-help | python3 "$packaging/settings.py" |
-        sed -E "s|/etc/parley/|$WORK/|; $1" | grep ^PARLEY)
+        sed -E -e "s|/etc/parley/|$WORK/|" -e "$1" -e '/^PARLEY/!d')
     read -ra command < <(sed -n 's|^ExecStart=/usr/bin/||p' "$packaging/parley.service")
     run_on 1 env "${settings[@]}" "${command[@]}"
 }

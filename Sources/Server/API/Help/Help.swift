@@ -429,8 +429,7 @@ enum Help {
         (
             "security",
             """
-            Without authentication, a node serves only its own machine, or with --allow-insecure any client.
-            --secret-file gives a cluster TLS and authentication (see parley secret --help). Or enable it by hand:
+            Without --secret-file or --allow-insecure, only local clients are served until you enable authentication:
 
             T=$(curl -sX POST $P/auth/bootstrap | jq -r .token)      the first administrator's token; shown only once
             A="Authorization: Bearer $T"
