@@ -51,6 +51,8 @@ ARGUMENTS = {
 }
 REJECTS_NAMESPACE = {"ns restore", "ns recover", "role grant-permission"}
 WRITES_TOKEN_FILE = {"login", "auth bootstrap", "recover"}
+# It sends nothing to a node that it can't verify, and never a credential. join.sh tests it.
+NEEDS_TLS = {"ca"}
 # Longer than any default, and shorter than the test's --timeout even for a renewal.
 MIN_TIMEOUT_MS = 14_000
 MIN_OPTIONS = 500
@@ -121,7 +123,7 @@ def ignored_options(program: str, directory: str) -> Iterator[str]:
     Path(directory, "token").write_text("secret")
     Path(directory, "recovery-token").write_text("recovery")
     root = json.loads(subprocess.check_output([program, "--experimental-dump-help"]))["command"]
-    commands = list(client_commands(root, []))
+    commands = [each for each in client_commands(root, []) if each[0] not in NEEDS_TLS]
 
     def run(number: int, *options: str) -> subprocess.CompletedProcess:
         name, words = commands[number]

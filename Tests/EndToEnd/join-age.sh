@@ -6,7 +6,7 @@
 . "$(dirname "$0")/join-lib.sh"
 FAKE=$(find /usr/lib/*/faketime -name libfaketimeMT.so.1 | head -1)
 export FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_CACHE_DURATION=1 FAKETIME_TIMESTAMP_FILE=$WORK/clock
-printf '#!/bin/sh\nLD_PRELOAD="%s" exec "%s" "$@"\n' "$FAKE" "$PARLEY_BIN" >faked
+printf '#!/bin/sh\nexport LD_PRELOAD="%s"\nexec sh -c '\''exec "$@"'\'' sh "%s" "$@"\n' "$FAKE" "$PARLEY_BIN" >faked
 chmod +x faked
 PARLEY_BIN=$WORK/faked
 set_day() { day=$1 && echo "+${day}d" | publish clock; }
@@ -16,9 +16,9 @@ for name in first second third; do parley secret >$name; done
 publish secret <first
 for i in $NODES; do run_voter "$i"; done
 log_in secret
-parley token create --join --ttl 8760h >token
+parley token create --join --ttl 8760h >join-token
 parley ca >first.crt
-for i in 4 5; do run_host "$i" 1 --token-file token; done
+for i in 4 5; do run_host "$i" 1 --token-file join-token; done
 await_ready 4 5
 
 presented() { openssl s_client -connect "$(address "$1")" </dev/null 2>/dev/null | openssl x509 -noout "$2"; }
@@ -53,7 +53,7 @@ check "and serves" within 30 serves 5
 sed -i "s|$XDG_CONFIG_HOME|$WORK/old-config|" old-config/parley/contexts/*/context.json
 same "a client with the first CA gets the third" "$(parley ca --secret-file third --fingerprint)" \
     "$(XDG_CONFIG_HOME=$WORK/old-config parley ca --save --fingerprint)"
-run_host 6 1 --token-file token
+run_host 6 1 --token-file join-token
 check "an autoscaler's token outlasts the rotations" await_ready 6
 
 for i in 4 5 6; do end TERM "$i"; done
@@ -64,10 +64,10 @@ parley placement set --remove-after 1h >/dev/null
 parley members remove n5 >/dev/null
 set_day 120
 within 30 serves 1
-run_host 4 1 --token-file token
+run_host 4 1 --token-file join-token
 check "such a host returns after its certificate's end" within 60 serves 4
 for i in 5 6; do
     check "but not n$i, which was removed, although its token is valid" \
-        refuses 'no longer a member' "n$i" "$i" --join "$(address 1)" --token-file token
+        refuses 'no longer a member' "n$i" "$i" --join "$(address 1)" --token-file join-token
 done
 same "so the members are" "n1 n2 n3 n4" "$(names)"

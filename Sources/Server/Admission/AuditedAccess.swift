@@ -91,9 +91,10 @@ package enum AuditedAccess: Sendable {
         ]
     }
 
-    /// Anything but a valid name may be a pasted secret.
+    /// Anything but a valid name may be a pasted secret, and Parley's own secrets are valid names of users.
     private static func name(_ field: String, _ name: String) -> AuditedAccess? {
-        Access.isValidUserName(name) ? .text(field, name) : nil
+        let mayBeSecret: Bool = name.hasPrefix("parley-") && !Access.isValidName(name)
+        return Access.isValidUserName(name) && !mayBeSecret ? .text(field, name) : nil
     }
 
     private static func roles(_ names: [String]?) -> AuditedAccess? { names.map { .list("roles", $0) } }

@@ -48,6 +48,10 @@ public struct CurlError: Error, Sendable, Hashable, CustomStringConvertible {
         } else if cancelled {
             kind = .cancelled
             reason = "cancelled"
+        } else if detail.hasSuffix("application verification failure") {
+            // The TLS hooks can pass only a verification code through libcurl, and use this one for that.
+            kind = CurlError.kind(of: code)
+            reason = "SSL certificate problem: the node has another cluster secret, and so another CA"
         } else {
             kind = CurlError.kind(of: code)
             let hint = detail.contains("no start line") ? " (the file is not PEM, or is saved as UTF-16)" : ""

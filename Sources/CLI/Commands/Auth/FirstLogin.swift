@@ -61,9 +61,7 @@ extension LoginSubcommand {
             do throws(ClientError) {
                 return try client.sendChecked(ParleyRequest("GET", "/auth/whoami"))
             } catch {
-                guard case .refused(let problem) = error, problem.status == 503, Clock.now() < deadline else {
-                    throw error
-                }
+                guard case .unavailable = error, Clock.now() < deadline else { throw error }
                 CurrentThread.sleep(for: .milliseconds(100))
             }
         }

@@ -110,7 +110,10 @@ struct HostCertificate: Sendable {
                 guard let issued = try request(from: node, pinned: pinned) else { throw Self.removal }
                 return issued
             }
-            guard let issued else { return }
+            guard let issued else {
+                current.failure = nil
+                return
+            }
             try Self.checked { () throws(TLSError) in
                 try current.replace(
                     KeyPair(certificate: issued.certificate, key: key), authorities: issued.authorities)

@@ -27,7 +27,7 @@ extension Serve {
             guard token?.authority != nil else { return false }
         }
         guard seeds != nil else {
-            throw .usage("a node without its cluster's secret needs --join, with the URLs of the voters")
+            throw .usage("this node needs --join with the URLs of the voters, or its cluster's --secret-file")
         }
         guard try environment.value(joining.as, "PARLEY_AS") != .voter else {
             throw .usage("--as voter: a voter needs --secret-file; with a join token, the node is a host")
