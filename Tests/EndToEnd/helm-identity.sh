@@ -35,3 +35,10 @@ sed -i /batch/d "$WORK/values.yaml"
 quietly helm upgrade "$RELEASE" "$CHART" -f "$WORK/values.yaml"
 check "an upgrade deletes a binding that has left the values" fails_with binding user_of batch
 same "and keeps the others" "payments reports" "$(user_of app) $(user_of default)"
+
+quietly kubectl delete serviceaccount app
+quietly kubectl create serviceaccount app
+check "a later account of the same name does not inherit the binding" fails_with "earlier service account" user_of app
+uid=$(kubectl get serviceaccount app -o 'jsonpath={.metadata.uid}')
+quietly helm upgrade "$RELEASE" "$CHART" -f "$WORK/values.yaml" --set "auth.kubernetes.bindings.app.uid=$uid"
+same "unless the values name its UID" payments "$(user_of app)"

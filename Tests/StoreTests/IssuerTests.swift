@@ -13,6 +13,7 @@ import Testing
         login.user = BoundUser {
             $0.name = "ann"
             $0.issuer = "idp"
+            $0.subject = "1"
             $0.bindings = ["staff"]
         }
         login.roles = ["admin"]
@@ -27,6 +28,7 @@ import Testing
         var put: PutBinding = PutBinding()
         put.binding.name = "staff"
         put.binding.issuer = "idp"
+        put.binding.timeToLive = 60_000
         put.binding.claims = [ClaimBinding.Claim { $0.pattern = pattern }]
         _ = store.apply(.act(put), by: "root")
     }
@@ -40,7 +42,7 @@ import Testing
         #expect(denial == (stays ? nil : .identity(.settingsChanged, name: "idp")))
     }
 
-    @Test(arguments: [("root", "idp", ""), ("ann", "other", ""), ("ann", "idp", "other")])
+    @Test(arguments: [("root", "idp", "1"), ("ann", "other", "1"), ("ann", "idp", "other")])
     mutating func `a login takes over no user`(_ name: String, _ issuer: String, _ subject: String) {
         login.user.name = name
         login.user.issuer = issuer
@@ -86,6 +88,7 @@ import Testing
         #expect(mirror(store.keyspace.access) == ["ann", "root"])
         _ = store.apply(.act(RevokeToken { $0.id = "t1" }), by: "root")
         login.user.name = "bob"
+        login.user.subject = "2"
         login.token.id = "t2"
         _ = store.apply(.act(login))
         #expect(store.keyspace.access.changedUsers == ["ann", "ann", "bob"])
@@ -112,7 +115,7 @@ import Testing
     @Test mutating func `the rows hold the settings until the issuer is deleted`() {
         #expect(Access(store.keyspace.coordination)?.identities.bindings["staff"]?.issuer == "idp")
         _ = store.apply(.act(DeleteIssuer { $0.issuer = "idp" }), by: "root")
-        for kind: RowKind in [.issuer, .binding, .boundUser] {
+        for kind: RowKind in [.issuer, .binding, .boundUser, .subject, .subjectUser, .subjectCutoff] {
             #expect(store.keyspace.coordination.count(RowKey(kind)) == 0)
         }
         #expect(store.keyspace.access.users["ann"] == nil)

@@ -96,12 +96,13 @@ struct Table {
 func list(
     _ request: ParleyRequest, as table: Table, _ output: TableOptions, _ connection: ClientOptions,
     page: PageOptions? = nil, maxItems: (count: Int, option: String)? = nil,
-    waiting: Instant.TimeAmount = .zero
+    waiting: Instant.TimeAmount = .zero, footer: (Listing) -> String = { _ in "" }
 ) throws(CommandFailure) {
     var client: ClusterClient<CurlTransport> = try connection.client(waiting: waiting)
     let listing: Listing = try Listing(request, as: table, page, from: &client)
     if !connection.json, output.table || Terminal.isInteractive {
         table.print(listing)
+        Terminal.write(footer(listing), to: STDOUT_FILENO)
     } else {
         printResponse(listing.json)
         if let next = listing.next {
@@ -121,14 +122,15 @@ extension Table {
     static let locks = Table(
         noun: "lock",
         columns: [
-            ("LOCK", "name"), ("HELD", "held"), ("OWNER", "holder.owner"), ("LEFT", "holder.remaining_ms"),
+            ("LOCK", "name"), ("HELD", "held"), ("OWNER", "holder.owner"), ("USER", "holder.user"),
+            ("LEFT", "holder.remaining_ms"),
             ("HOLDERS", "holder_count"), ("WAITING", "queue_length"),
         ], state: "held", booleanLabels: ("held", "free"))
     static let elections = Table(
         noun: "election",
         columns: [
-            ("ELECTION", "name"), ("LEADER", "leader.candidate"), ("VALUE", "leader.value"),
-            ("LEFT", "leader.remaining_ms"), ("WAITING", "queue_length"),
+            ("ELECTION", "name"), ("LEADER", "leader.candidate"), ("USER", "leader.user"),
+            ("VALUE", "leader.value"), ("LEFT", "leader.remaining_ms"), ("WAITING", "queue_length"),
         ])
     static let semaphores = Table(
         noun: "semaphore",
@@ -221,6 +223,7 @@ extension Table {
         noun: "user",
         columns: [
             ("USER", "name"), ("ROLES", "roles"), ("PASSWORD", "has_password"), ("SINCE", "created_at"),
+            ("SUSPENDED", "suspended_at"),
         ])
     static let roles = Table(noun: "role", columns: [("ROLE", "name"), ("GRANTS", "grants")])
     static let issuers = Table(
@@ -251,8 +254,10 @@ extension Table {
     static let audit = Table(
         noun: "request",
         columns: [
-            ("TIME", "time"), ("USER", "user"), ("FROM", "address"), ("METHOD", "method"), ("ROUTE", "route"),
-            ("NAME", "name"), ("PREFIX", "parameters.prefix"), ("STATUS", "status"), ("PROBLEM", "problem"),
+            ("TIME", "time"), ("NODE", "node"), ("USER", "user"), ("FROM", "address"),
+            ("NAMESPACE", "namespace"), ("METHOD", "method"), ("ROUTE", "route"), ("NAME", "name"),
+            ("PREFIX", "parameters.prefix"), ("REVISION", "revision"), ("STATUS", "status"),
+            ("PROBLEM", "problem"), ("UNSURE", "keys_unknown"), ("ITEMS", "items"),
         ], state: "status", paging: .none)
     static let tokens = Table(
         noun: "token",

@@ -52,6 +52,10 @@ package struct CreateToken: AccessAction {
         let creator = state.sender?.principal.token.flatMap { state.access.tokens[$0] }
         // Not even an administrator may outlast its login with a JWT through another user's token.
         let parent = creator?.user == user || creator?.identity != nil ? creator : nil
+        if state.access.isSuspended(user) { throw .access(.identity(.mustResumeFirst, name: user)) }
+        if state.rules.tracksSubjects, state.access.isFromIssuer(user), parent?.identity == nil {
+            throw .access(.identity(.tokenNeedsLogin, name: user))
+        }
         var new = token
         if let end = parent?.expiresAt {
             new.timeToLive = min(new.timeToLive ?? .max, end.milliseconds - state.lastTime.milliseconds)

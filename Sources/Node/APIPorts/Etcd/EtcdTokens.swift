@@ -100,7 +100,7 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
                     return finish(.failure(EtcdError((error as? Problem)?.code ?? .overloaded)))
                 }
                 let access = root.core.keyspace.access
-                guard access.users[user]?.passwordVersion == version else {
+                guard access.users[user]?.passwordVersion == version, !access.isSuspended(user) else {
                     return finish(.failure(.wrongPassword))
                 }
                 let caller = ResolvedPrincipal(

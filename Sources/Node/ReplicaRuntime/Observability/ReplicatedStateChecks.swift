@@ -24,7 +24,19 @@ package struct ReplicatedStateChecks {
     package func all(
         _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.TimeAmount)?
     ) -> [ScopedCheck] {
-        locks() + queues(growth) + failures(tasks) + schedules() + keys() + services()
+        locks() + queues(growth) + failures(tasks) + schedules() + keys() + services() + issuers()
+    }
+
+    /// Only an issuer that is near its quota is inspected.
+    private func issuers() -> [ScopedCheck] {
+        keyspace.access.identities.issuers.keys.sorted().compactMap { name -> ScopedCheck? in
+            let count: Int = keyspace.access.userCount(of: name)
+            let quota: Int = keyspace.access.userQuota(of: name)
+            guard IssuerQuotaStats.isNear(count, quota) else { return nil }
+            let stats: IssuerQuotaStats = IssuerQuotaStats(
+                issuer: name, users: count, active: keyspace.activeUserCount(of: name), quota: quota)
+            return (RequiredPermission(.read, .auth), stats)
+        }
     }
 
     private func services() -> [ScopedCheck] {

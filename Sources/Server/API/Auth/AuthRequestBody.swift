@@ -36,6 +36,12 @@ struct AuthRequestBody {
         return value
     }
 
+    func userName() throws(Problem) -> String? {
+        guard let value = try text("user") else { return nil }
+        guard Access.isValidUserName(value) else { throw Problem.invalid("user", Access.userNameRule) }
+        return value
+    }
+
     func names(_ name: String) throws(Problem) -> [String]? {
         guard let value = json[name] else { return nil }
         guard case .array(let elements) = value, elements.count <= 100 else {

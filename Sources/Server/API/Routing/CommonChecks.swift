@@ -13,6 +13,9 @@ extension HTTPAPI {
         guard Store.Limits.isValidName(name) else {
             throw Problem(.badRequest, "the \(kind) name must be 1 to \(Store.Limits.nameBytes) bytes")
         }
+        guard kind != "user" || name.isComposed else {
+            throw Problem(.badRequest, "a user name \(Access.userNameRule)")
+        }
         return name
     }
 

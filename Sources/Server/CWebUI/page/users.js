@@ -1,6 +1,6 @@
 // Users, their roles and their passwords.
 
-import { create, remove, route, session, update } from "./api.js";
+import { ask, create, remove, route, session, update } from "./api.js";
 import { actionButton, field, splitList } from "./dialog.js";
 import { List, viewOf } from "./lists.js";
 import { badge } from "./widgets.js";
@@ -23,13 +23,30 @@ const editor = (user) => ({
     },
 });
 
+/** @param {{name: string, suspended_at?: string}} user */
+function suspension({ name, suspended_at }) {
+    const post = (verb) => ask(`${route("auth/users", name)}/${verb}`, { method: "POST" });
+    return suspended_at
+        ? actionButton("Resume", {
+              title: `Resume user ${name}?`,
+              text: "The user can log in again, and its other credentials and its schedules work again.",
+              run: () => post("resume"),
+          })
+        : actionButton("Suspend", {
+              title: `Suspend user ${name}?`,
+              text: "Its credentials, streams and schedules stop, and it cannot log in until it is resumed.",
+              isDestructive: true,
+              run: () => post("suspend"),
+          });
+}
+
 const users = new List({
     kind: "auth",
     path: "/auth/users",
     hint: "parley auth bootstrap",
     filter: () => ["Authentication", session.isForUsers ? badge("enabled") : badge("disabled", "warn")],
     columns: [
-        ["User", ({ name }) => name],
+        ["User", ({ name, suspended_at }) => (suspended_at ? [name, " ", badge("suspended", "warn")] : name)],
         ["Roles", ({ roles }) => roles.map((role) => badge(role, "plain"))],
         ["Password", (user) => (user.has_password ? "set" : "none")],
         ["Token lifetime", (user) => user.max_token_ttl ?? "unlimited"],
@@ -39,6 +56,7 @@ const users = new List({
     create: () => actionButton("Create user", editor()),
     actions: (user) => [
         actionButton("Edit", { ...editor(user), submitLabel: "Save" }),
+        suspension(user),
         actionButton("Delete", {
             title: `Delete user ${user.name}?`,
             text: "The user's tokens are revoked.",

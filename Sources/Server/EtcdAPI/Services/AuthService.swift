@@ -165,7 +165,10 @@ final class AuthService {
     private static func validateNames(in edit: EditAccess) throws(EtcdError) {
         if edit.kind == .addUser, edit.user.isEmpty { throw .emptyUserName }
         if edit.kind == .addRole, edit.role.isEmpty { throw .emptyRoleName }
-        guard [edit.user, edit.role].allSatisfy({ $0.isEmpty || Access.isValidName($0) }) else {
+        guard edit.user.isEmpty || Access.isValidUserName(edit.user) else {
+            throw .invalidArgument("a user name \(Access.userNameRule)")
+        }
+        guard edit.role.isEmpty || Access.isValidName(edit.role) else {
             throw .invalidArgument("a name may have at most 64 letters, digits and the characters -_.@+'")
         }
         // In etcd this would be an ordinary role, so granting it must not make an administrator.

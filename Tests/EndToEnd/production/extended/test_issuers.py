@@ -125,6 +125,8 @@ def test_groups_map_to_roles_at_each_login(cluster: Cluster, issuer: Issuer) -> 
     assert ann.get("/auth/whoami").json()["roles"] == []
     person({})
     command(cluster, "binding", "remove", "operators")
+    assert ann.get("/auth/whoami").json()["roles"] == [USER]
+    command(cluster, "binding", "remove", "developers")
     refused("401", ann.get, "/auth/whoami")
 
 

@@ -13,7 +13,9 @@ package struct ClaimBinding: FieldCodable, Equatable {
             try f.hidden(&pattern)
         }
 
-        private var isPrefix: Bool { pattern.utf8.last == UInt8(ascii: "*") }
+        var isPrefix: Bool { pattern.utf8.last == UInt8(ascii: "*") }
+
+        var isSubject: Bool { SubjectClaims.canonicalName(name) == "sub" }
 
         package func matches(_ value: some Sequence<UInt8>) -> Bool {
             isPrefix ? value.starts(with: pattern.utf8.dropLast()) : value.elementsEqual(pattern.utf8)
@@ -62,9 +64,21 @@ package struct ClaimBinding: FieldCodable, Equatable {
         try f.hidden(&groups)
     }
 
-    /// Returns the roles that a group of `old` has lost; nil if these settings are narrower in another way.
+    package func matches(_ given: SubjectClaims) -> Bool {
+        claims.allSatisfy { claim in given[claim.name].contains { claim.matches($0) } }
+    }
+
+    /// Whether a subject that has logged in as the local user of `old` could do so with these settings.
+    func admits(_ subject: String, since old: ClaimBinding) -> Bool {
+        issuer == old.issuer && user == old.user
+            && claims.allSatisfy {
+                $0.isSubject && $0.matches(subject.utf8) || old.claims.contains(where: $0.covers)
+            }
+    }
+
+    /// Returns the roles that a group of `old` has lost; nil if these settings may match fewer subjects.
     package func withdrawnRoles(since old: ClaimBinding) -> Set<String>? {
-        guard issuer == old.issuer, user == old.user, timeToLive >= old.timeToLive,
+        guard issuer == old.issuer, user == old.user,
             userClaim.hasSameBytes(as: old.userClaim), groupsClaim.hasSameBytes(as: old.groupsClaim),
             claims.allSatisfy({ old.claims.contains(where: $0.covers) })
         else { return nil }
@@ -80,6 +94,8 @@ package struct ClaimBinding: FieldCodable, Equatable {
 
 /// The user as which a verified token logs in. It is stored for each user that a binding has created.
 package struct BoundUser: FieldCodable {
+    package static let maxSubjectBytes: Int = 512
+
     package var name: String = ""
     package var issuer: String = ""
     package var subject: String = ""
