@@ -46,9 +46,11 @@ while IFS= read -r -d $'\x01' example; do
     if [ "$method" = HEAD ]; then request+=(-I); else request+=(-X "$method"); fi
     nobody=$(curl "${request[@]}" "$b$target") || true
     without=$(curl "${request[@]}" -H "$(bearer "$poor")" "$c$target") || true
-    # Their credential is in the body, and the example's is not valid.
-    if [[ $id =~ ^(loginWithJWT|signOn)$ ]]; then right=body; fi
+    # Their credential is in the body or a join token, and the example's is not valid.
+    if [[ $id =~ ^(loginWithJWT|signOn|joinCluster)$ ]]; then right=body; fi
+    if [[ $id =~ ^(getAuthorities|issueCertificate)$ ]]; then right=tls; fi
     case $right in
+        tls) [ "$nobody" = 403 ] && grep -q feature_disabled "$WORK/answer" || wrong+=" $id:$nobody:$without" ;;
         body) [ "$nobody" = 401 ] && [ "$without" = 401 ] || wrong+=" $id:$nobody:$without" ;;
         none) [ "$nobody" != 401 ] && [ "$without" != 403 ] || wrong+=" $id:$nobody:$without" ;;
         identity) [ "$nobody" = 401 ] && [ "$without" != 401 ] || wrong+=" $id:$nobody:$without" ;;
@@ -94,7 +96,7 @@ took=$(((${EPOCHREALTIME/./} - began) / 1000))
 check "both end within a second of the change ($took ms)" [ "$took" -lt 1000 ]
 check "the watch says why" grep -q permission_denied "$WORK/watch"
 same "and so does the record" '["/watch",403]' \
-    "$(json "${R[@]}" "$b/audit?user=zoe&max=1" | jq -c '.items[0] | [.route, .status]')"
+    "$(json "${R[@]}" "$b/audit?here&user=zoe&max=1" | jq -c '.items[0] | [.route, .status]')"
 check "and the lock" grep -q permission_denied "$WORK/hold"
 free() { [ "$(json "${R[@]}" "$a/locks/app" | jq .held)" = false ]; }
 check "which is free again" within 2 free
