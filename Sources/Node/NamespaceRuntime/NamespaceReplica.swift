@@ -173,8 +173,8 @@ package final class NamespaceReplica: EnvironmentAccess {
         !servesRequests && !isDrained && !components.hostedReplica.isIdle
     }
     package var isQuiescent: Bool { core.isQuiescent }
-    /// Whether the replica knows how fresh its state is, and has the permissions that this node has.
-    package var isReady: Bool { status.isReady(accessVersion: root.snapshot.access.version) }
+    /// The version of the permissions that this node has. The replica's copy follows it.
+    package var nodeAccessVersion: UInt64 { root.snapshot.access.version }
     /// The members of the whole cluster.
     package var nodes: MemberList { root.snapshot.memberList }
 

@@ -30,6 +30,8 @@ open class Ticket {
     package final var visibleRanges: (keys: ReadableRanges, permission: Permission)?
     /// Whether the call waits in admission, which will check it again.
     package internal(set) final var isSuspended: Bool = false
+    /// On a namespace's port, the version of the node's permissions when the call arrived.
+    package final var accessVersion: UInt64 = 0
 
     package final var metering: Metering = .local
     /// The limit that a relayed call exceeds. The replica serves the call only if it is a renewal.
@@ -117,6 +119,12 @@ open class Ticket {
     package final func audit(_ names: [[UInt8]] = []) {
         isMutating = true
         auditDetails.setNames(names)
+    }
+
+    /// Marks the call as a change of these keys.
+    package final func audit(keys: [[UInt8]]) {
+        audit(keys)
+        auditDetails.namesKeys = true
     }
 
     /// Clients take a denial as final, so one that newer state could overturn is reported as an outage. It is

@@ -3,17 +3,20 @@
 import contextlib
 import ctypes
 import os
+import time
 from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
 
 import pytest
 from fixture.client import StatusError
-from fixture.cluster import ADMIN, SHARDED, USER
+from fixture.cluster import ADMIN, PASSWORD, SHARDED, USER
 
 PTRACE_DETACH = 17
 PTRACE_SEIZE = 0x4206
 PTRACE_INTERRUPT = 0x4207
 ROUNDS = 20
+LOGIN_CLIENTS = 16
+LOGIN_SECONDS = 4
 
 
 @contextlib.contextmanager
@@ -73,10 +76,32 @@ def test_revocation_applies_to_the_next_call(cluster):
 
 
 @pytest.mark.cluster(hosts=0, shards=1, port_namespace=SHARDED)
+def test_ports_serve_while_users_log_in_and_out(cluster):
+    def log_in_and_out(client):
+        while time.monotonic() < end:
+            token = client.post("/auth/login", {"user": USER, "password": PASSWORD}).json()["token"]
+            client.stream("POST", "/auth/logout", headers={"Authorization": f"Bearer {token}"}).read()
+
+    cluster.client(api="consul").put("/v1/kv/a", b"1")
+    cluster.client(user=None).post("/auth/login", {"user": USER, "password": PASSWORD})
+    ports = [(cluster.client(node, api="etcd"), cluster.client(node, api="consul")) for node in cluster.nodes]
+    end = time.monotonic() + LOGIN_SECONDS
+    with ThreadPoolExecutor(LOGIN_CLIENTS) as executor:
+        logins = [executor.submit(log_in_and_out, cluster.client(user=None)) for _ in range(LOGIN_CLIENTS)]
+        # A call that waits for every later logout fails after two seconds.
+        while time.monotonic() < end:
+            for etcd, consul in ports:
+                assert etcd.post("/v3/kv/range", {"key": "YQ=="}).json()["count"] == "1"
+                assert consul.get("/v1/kv/a?raw").body == b"1"
+        for login in logins:
+            login.result()
+
+
+@pytest.mark.cluster(hosts=0, shards=1, port_namespace=SHARDED)
 def test_acknowledged_write_is_in_the_audit_log(cluster):
     admin = cluster.client(user=ADMIN)
     consul = cluster.client(api="consul")
     for number in range(5 * ROUNDS):
         path = f"/v1/kv/audited/{number}"
         consul.put(path, b"1")
-        assert f'"{path}"'.encode() in admin.get("/audit?max=10").body
+        assert f'"{path}"'.encode() in admin.get("/audit?here&max=10").body
