@@ -77,7 +77,7 @@ extension RouteEntry {
 extension Plan {
     /// Whether the request may need more permissions than its route and query show.
     package var addsPermissions: Bool {
-        if case .secret(let secret) = self { secret.importsCostlyHash } else { !recipients.isEmpty }
+        if case .secret(let secret) = self { secret.importsCostlyHash } else { !senders.isEmpty }
     }
 }
 
@@ -94,11 +94,11 @@ extension HTTPAPI {
             return [RequiredPermission(.admin, .auth)]
         case .permission(_, _, .namespaces): return []
         case .permission(let action, let kind, .recipients):
-            return plan.recipients.map { RequiredPermission(action, kind, $0) }
+            return plan.recipients.map { RequiredPermission(action, kind, $0) } + senderPermissions(of: plan)
         case .permission(let action, let kind, .some): return [RequiredPermission(action, kind, .some)]
         case .permission(let action, let kind, .path):
             guard kind.hasNames, let name = capture(of: request, on: route.entry) else {
-                return [RequiredPermission(action, kind)]
+                return [RequiredPermission(action, kind)] + senderPermissions(of: plan)
             }
             if kind == .services { return [.service(action, String(decoding: name, as: UTF8.self))] }
             guard kind == .participants else { return [RequiredPermission(action, kind, .name(name))] }
@@ -106,9 +106,8 @@ extension HTTPAPI {
             // participant step does. The recipient `*` means all nodes.
             let inboxPermission = RequiredPermission(action, kind, inbox(name))
             return [inboxPermission]
-                + plan.recipients.map { RequiredPermission(.write, kind, $0) }.filter {
-                    $0 != inboxPermission
-                }
+                + (plan.recipients.map { RequiredPermission(.write, kind, $0) } + senderPermissions(of: plan))
+                .filter { $0 != inboxPermission }
         case .permission(let action, let kind, .task):
             let name = capture(of: request, on: route.entry).map { String(decoding: $0, as: UTF8.self) } ?? ""
             let permission = TaskID(name).flatMap(kindOf).map {
@@ -124,6 +123,14 @@ extension HTTPAPI {
         }
     }
 
+    /// Only a client that may receive as a participant may send as one. This node's name is the default, and
+    /// says only where the message was sent.
+    private func senderPermissions(of plan: Plan) -> [RequiredPermission] {
+        Set(plan.senders).sorted().filter { $0 != settings.nodeName }.map {
+            RequiredPermission(.acquire, .participants, Self.inbox($0))
+        }
+    }
+
     private func inbox(_ name: [UInt8]) -> String { Self.inbox(String(decoding: name, as: UTF8.self)) }
 
     /// Returns the canonical inbox name. A node's inbox may also be written as `node:n1`.
@@ -131,18 +138,29 @@ extension HTTPAPI {
 }
 
 extension Plan {
+    private var sentMessages: [MessagePlan] {
+        switch self {
+        case .message(let plan): [plan]
+        case .messages(let plans, _): plans
+        case .write(let plan): plan.message.map { [$0] } ?? []
+        case .local(let plan): if case .step(let step) = plan.view { step.messages } else { [] }
+        default: []
+        }
+    }
+
+    /// The `from` of each message or broadcast that the request sends.
+    fileprivate var senders: [String] {
+        if case .broadcast(let plan) = self { return [plan.sender] }
+        if case .write(let plan) = self, case .operation(.coordinate(.announce(let sent))) = plan.change {
+            return [sent.sender]
+        }
+        return sentMessages.map(\.from)
+    }
+
     /// The recipients of the messages that the request sends.
     fileprivate var recipients: [ResourceScope] {
-        let plans: [MessagePlan] =
-            switch self {
-            case .message(let plan): [plan]
-            case .messages(let plans, _): plans
-            case .write(let plan): plan.message.map { [$0] } ?? []
-            case .local(let plan): if case .step(let step) = plan.view { step.messages } else { [] }
-            default: []
-            }
         // Only collect the recipients' names here. Validating the messages is not part of authorization.
-        return plans.flatMap { plan in
+        return sentMessages.flatMap { plan in
             plan.to == .all ? [ResourceScope.whole] : plan.names.map { ResourceScope.name(HTTPAPI.inbox($0)) }
         }
     }

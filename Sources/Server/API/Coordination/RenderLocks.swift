@@ -181,6 +181,7 @@ extension HTTPAPI {
     private func write(holder: LockGrant, remaining: Int64?, to json: inout JSONWriter) {
         let isElection = holder.lock.kind == .election
         json.field(isElection ? "candidate" : "owner", holder.owner)
+        if let user = holder.user { json.field("user", user) }
         if isElection {
             json.field("value", holder.value)
             json.field("term", holder.token)
@@ -291,6 +292,7 @@ extension HTTPAPI {
         for waiter in queue {
             json.beginObject()
             json.field(kind == .election ? "candidate" : "owner", waiter.owner)
+            if let user = waiter.user { json.field("user", user) }
             switch kind {
             case .lock: json.field("mode", waiter.mode == .read ? "read" : "write")
             case .election:

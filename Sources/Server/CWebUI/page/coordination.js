@@ -14,6 +14,10 @@ const named = (item) => item.name;
 const since = (item) => moment(item.since);
 const left = (item) => span(item.remaining_ms);
 
+/// An owner is free text, so the authenticated user is shown beside it.
+const who = (item) =>
+    item && `${item.owner ?? item.candidate}${item.user ? ` (user ${item.user})` : ""}`.trim();
+
 /// Who stands in line, in its order.
 const line = (items, name, more = []) =>
     smallTable(
@@ -21,7 +25,7 @@ const line = (items, name, more = []) =>
         items,
         (item) => [
             item.position,
-            item.owner ?? item.candidate,
+            who(item),
             since(item),
             ...more.map(([, value]) => value(item)),
         ],
@@ -38,7 +42,7 @@ const locks = new List({
         [
             "Held by",
             (lock) =>
-                lock.holder?.owner ?? (lock.holder_count ? `${count(lock.holder_count)} readers` : "none"),
+                who(lock.holder) ?? (lock.holder_count ? `${count(lock.holder_count)} readers` : "none"),
         ],
         ["Token", (lock) => lock.holder?.token ?? "–"],
         ["Expires in", (lock) => left(lock.holder ?? {})],
@@ -50,7 +54,7 @@ const locks = new List({
     actions: ({ name, held, holder }) =>
         held &&
         actionButton("Break", {
-            title: `Break lock ${name}, held by ${holder?.owner ?? "readers"}?`,
+            title: `Break lock ${name}, held by ${who(holder) ?? "readers"}?`,
             text: "The holder cannot renew it. The next waiter acquires it when the holder has stopped, or after its TTL.",
             isDestructive: true,
             async run() {
@@ -65,7 +69,7 @@ const locks = new List({
         return () => [
             lock.readers.length > 0 &&
                 smallTable(["Reader", "Token", "Since", "Expires in"], lock.readers, (reader) => [
-                    reader.owner,
+                    who(reader),
                     reader.token,
                     since(reader),
                     left(reader),
@@ -82,7 +86,7 @@ const elections = new List({
     hint: 'curl -X POST "$P/elections/scheduler/campaign?candidate=me&ttl=60s"',
     columns: [
         ["Election", named],
-        ["Leader", (election) => election.leader?.candidate ?? "none"],
+        ["Leader", (election) => who(election.leader) ?? "none"],
         ["Value", (election) => election.leader?.value ?? ""],
         ["Term", (election) => election.leader?.term ?? "–"],
         ["Expires in", (election) => left(election.leader ?? {})],
@@ -112,7 +116,7 @@ const semaphores = new List({
             smallTable(
                 ["Holder", "Permits", "Token", "Since", "Expires in"],
                 semaphore.holders,
-                (holder) => [holder.owner, holder.permits, holder.token, since(holder), left(holder)],
+                (holder) => [who(holder), holder.permits, holder.token, since(holder), left(holder)],
                 "No permits are held.",
             ),
             line(semaphore.queue, "Waiting", [["Permits", (waiter) => waiter.permits]]),

@@ -39,6 +39,8 @@ public struct LockQueueEntry: Sendable, Equatable {
     /// The timer that ends the wait.
     public let timer: UInt64
     package let request: RequestID
+    /// The authenticated user that waits.
+    package let user: String?
 }
 
 extension Keyspace {
@@ -67,7 +69,10 @@ extension Keyspace {
         var found: [LockGrant] = []
         guard limit > 0 else { return found }
         coordination.forEach(lock.holds) { key, value in
-            found.append(grant(lock, key.lastNumber, Coordination.decode(value)))
+            let hold: LockHolderRow = Coordination.decode(value)
+            var holder: LockGrant = grant(lock, key.lastNumber, hold)
+            holder.user = sender(of: hold.request, under: hold.lease)
+            found.append(holder)
             return found.count < limit
         }
         return found
@@ -84,10 +89,17 @@ extension Keyspace {
                 LockQueueEntry(
                     owner: waiter.owner, mode: waiter.mode, permits: waiter.permits, value: waiter.value,
                     priority: .max - priority, since: waiter.since, position: found.count + 1,
-                    timer: waiter.timer, request: waiter.request))
+                    timer: waiter.timer, request: waiter.request,
+                    user: waiter.lease.map { sender(of: waiter.request, under: $0) }
+                        ?? coordination.owner(ofWaiter: key)))
             return found.count < limit
         }
         return found
+    }
+
+    /// Returns the lease's owner if it has sent the request. A user that shares the lease must not pass for it.
+    private func sender(of request: RequestID, under lease: String) -> String? {
+        coordination.owner(ofLease: lease).flatMap { request.wasSent(by: $0) ? $0 : nil }
     }
 
     /// Returns whether the lock is currently held with this token, and has not been broken.

@@ -97,6 +97,14 @@ public struct LockGrant: Sendable, Equatable {
     public let revision: Revision
     /// The number of free permits of the semaphore.
     public let available: UInt64
+    /// The authenticated user that holds the lock. Only reads look it up, so it is neither stored nor compared.
+    package var user: String?
+
+    public static func == (a: LockGrant, b: LockGrant) -> Bool {
+        (a.lock, a.token, a.owner, a.mode, a.permits) == (b.lock, b.token, b.owner, b.mode, b.permits)
+            && (a.value, a.lease, a.since, a.revision, a.available)
+                == (b.value, b.lease, b.since, b.revision, b.available)
+    }
 }
 
 /// The result of a lock command.
