@@ -233,7 +233,7 @@ class User:
 
     def last_record(self, field, node=NATIVE):
         """Denials beyond 20 in a second are aggregated, so a rule that reads one calls pace() first."""
-        items = Call(node, ROOT, "GET", f"/audit?user={self.name}").json()["items"]
+        items = Call(node, ROOT, "GET", f"/audit?here&user={self.name}").json()["items"]
         return items[-1].get(field) if items else None
 
     def read_on_node_of(self, way):

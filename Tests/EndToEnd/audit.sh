@@ -19,7 +19,7 @@ json "${R[@]}" -X PUT "$a/auth/users/zoe" --json '{"password":"sesame open","rol
 json "${R[@]}" -X PUT "$a/auth?enabled=true" >/dev/null
 
 # last NAME FILTER WANTED: the newest record, as the filter tells it
-last() { same "$1" "$3" "$(json "${R[@]}" "$a/audit?max=1" | jq -c ".items[0]|$2")"; }
+last() { same "$1" "$3" "$(json "${R[@]}" "$a/audit?here&max=1" | jq -c ".items[0]|$2")"; }
 
 id=$(json -i "${R[@]}" -X PUT "$a/kv/app%2Fd%0Ab" -d 'hidden value' | tr -d '\r' | sed -n 's/^Parley-Request-Id: //p')
 last "a write is told with who, from where, what and how it ended" \
@@ -43,7 +43,7 @@ last "nor watch, as a browser" '[.user, .route, .status]' '["zoe","/watch",403]'
 same "who is no node" 403 "$(status -X POST "$a/peer/messages" -d x)"
 last "is refused before he has sent much" '[.address, .route, .name, .problem]' '["127.0.0.1",null,"/peer/messages","unproven_peer"]'
 same "nobody without the right reads it" 403 "$(status -u 'zoe:sesame open' "$a/audit")"
-same "the other node has a record of its own" 0 "$(get "${R[@]}" "$(url 2)/audit" | jq '.items | arrays | length')"
+same "the other node has a record of its own" 0 "$(get "${R[@]}" "$(url 2)/audit?here" | jq '.items | arrays | length')"
 
 # Many refusals leave the changes in place.
 curl -s -o /dev/null "$a/kv/[1-5500]"
@@ -54,7 +54,7 @@ check "which are few" [ "$(kept 'select(.problem)')" -lt 500 ]
 same "and push no change out" 1 "$(kept 'select(.route=="/auth/bootstrap")')"
 
 # Followed, by the command line too.
-after=$(json "${R[@]}" "$a/audit?max=1" | jq -r '.items[0].id')
+after=$(json "${R[@]}" "$a/audit?here&max=1" | jq -r '.items[0].id')
 json "${R[@]}" -N "$a/audit?after=$after&max=1&wait=5s&user=root" >"$WORK/followed" & following=$!
 sleep 0.3
 json "${R[@]}" -X PUT "$a/kv/new" -d 1 >/dev/null
@@ -62,6 +62,14 @@ wait "$following"
 same "what comes is told at once" '"new"' "$(jq -c .name "$WORK/followed")"
 export PARLEY_AUTH_TOKEN=$root
 check "the command line shows a table" eval '"$PARLEY_BIN" audit --table --user root --max 3 --endpoints "$a" | grep "PUT .*/kv/{key...} *new" >/dev/null'
+same "another node says who changed a key" root "$("$PARLEY_BIN" audit --key new --json --endpoints "$(url 2)" | jq -r '.items[].user')"
+"$PARLEY_BIN" audit --follow --key followed --endpoints "$a" >"$WORK/lines" & following=$!
+for i in 2 1; do
+    json "${R[@]}" -X PUT "$(url "$i")/kv/followed" -d 1 >/dev/null
+    check "the command follows the records of n$i" within 10 grep -q " n$i root .* followed" "$WORK/lines"
+done
+kill "$following"
+same "each of them once" 2 "$(wc -l <"$WORK/lines")"
 
 # The file.
 check "the file has it all" grep -q '"name":"new"' "$FILE"

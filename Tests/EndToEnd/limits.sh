@@ -51,7 +51,7 @@ same "leases are renewed all the same" " 20 200 " "$(codes "$a/leases/zoes/renew
 same "nobody else has to wait" " 20 200 " "$(codes "$a/kv/k" "${M[@]}")"
 sleep 1.1
 same "a second later it goes on" 200 "$(status "${Z[@]}" "$a/kv/k")"
-same "refusals are written down" '["zoe","rate_limited"]' "$(json "${R[@]}" "$a/audit?user=zoe&max=1" | jq -c '.items[0]|[.user,.problem]')"
+same "refusals are written down" '["zoe","rate_limited"]' "$(json "${R[@]}" "$a/audit?here&user=zoe&max=1" | jq -c '.items[0]|[.user,.problem]')"
 
 # Bytes.
 limit zoe '{"bytes_per_s":10000}' >/dev/null

@@ -16,7 +16,7 @@ export PARLEY_AUTH_TOKEN
 AT=$relay parley limit set '*' --requests 2 >/dev/null
 for _ in $(seq 10); do status "$(url "$relay")/ns/o/kv/k"; done >/dev/null
 within 10 parley limit remove '*' >/dev/null
-is_audited() { get "$(url "$relay")/audit" | jq -e 'any(.items[]; .status == 429 and .name == "/kv/k")' >/dev/null; }
+is_audited() { get "$(url "$relay")/audit?here" | jq -e 'any(.items[]; .status == 429 and .name == "/kv/k")' >/dev/null; }
 check "a relay audits the requests that it limits" within 5 is_audited
 
 is_reported() {

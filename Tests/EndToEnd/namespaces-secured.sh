@@ -63,7 +63,7 @@ same "a user can't create namespaces" permission_denied "$(code as "$alice" -X P
 same "peer routes of a namespace are closed" 403 "$(status -H 'Parley-Group: 2' -H 'Range: bytes=0-9' "$(url 1)/peer/snapshots/1-1")"
 as "$alice" -o /dev/null -X PUT "$(url 2)/ns/shop/kv/cart/2" -d pears
 same "the audit log names the namespace" "shop cart/2" \
-    "$(as "$PARLEY_AUTH_TOKEN" "$(url 2)/audit?user=alice" | jq -r '[.items[] | select(.method == "PUT")][-1] | .namespace + " " + .name')"
+    "$(as "$PARLEY_AUTH_TOKEN" "$(url 2)/audit?here&user=alice" | jq -r '[.items[] | select(.method == "PUT")][-1] | .namespace + " " + .name')"
 
 # Relaying and shards
 parley ns create parts --shards 3 --nodes n1 >/dev/null
@@ -83,7 +83,7 @@ curl -sN -m 60 -H "Authorization: Bearer $carol" -X POST "$(url 2)/ns/solo/locks
 PID[99]=$!
 within 5 grep -qs renewed_at "$WORK/hold"
 same "the replica audits a relayed write" "carol 127.0.0.1" \
-    "$(as "$PARLEY_AUTH_TOKEN" "$(url 1)/audit?user=carol" | jq -r '[.items[] | select(.method == "POST")][-1] | .user + " " + .address')"
+    "$(as "$PARLEY_AUTH_TOKEN" "$(url 1)/audit?here&user=carol" | jq -r '[.items[] | select(.method == "POST")][-1] | .user + " " + .address')"
 parley ns set solo --nodes n3 >/dev/null
 is_renewed() { [ "$(grep -c renewed_at "$WORK/hold")" -ge 7 ]; }
 check "a hold moves with only the lock's permission" within 15 is_renewed

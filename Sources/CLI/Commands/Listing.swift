@@ -45,6 +45,7 @@ struct Listing {
             if responses == 0 { printWarning(of: response) }
         } catch { throw CommandFailure(error) }
         if lastPage["missed"] != nil { printWarning("records may be missing: the node has discarded them") }
+        for text in lastPage.missingNodes { printWarning(text) }
         let found: [JSONValue] = lastPage.items(field) ?? []
         items += found
         responses += 1
@@ -64,6 +65,13 @@ struct Listing {
 }
 
 extension JSONValue {
+    /// Describes the nodes that have not contributed to a merged list.
+    var missingNodes: [String] {
+        (items("nodes") ?? []).compactMap { node in
+            node.text("missing").map { "the list is incomplete: \(node.text("name") ?? "a node") \($0)" }
+        }
+    }
+
     /// Returns an object in which an existing field has another value, or is absent.
     func replacing(_ name: String, with value: JSONValue?) -> JSONValue {
         .object(

@@ -16,12 +16,13 @@ package final class RootPeerRouter: PeerDelegate {
     private let gate: ConnectionAdmission
     private let diagnostics: DiagnosticsComponents
     private let faultEndpoint: FaultEndpoint
+    private let auditEndpoint: AuditEndpoint
     private let discovery: DiscoveryHandler
     package unowned var next: (any PeerDelegate)?
 
     init(
         services: RequestServices, http: HTTPTransport, diagnostics: DiagnosticsComponents,
-        faultEndpoint: FaultEndpoint,
+        faultEndpoint: FaultEndpoint, auditEndpoint: AuditEndpoint,
         discovery: DiscoveryHandler
     ) {
         environment = services.environment
@@ -30,6 +31,7 @@ package final class RootPeerRouter: PeerDelegate {
         gate = services.gate
         self.diagnostics = diagnostics
         self.faultEndpoint = faultEndpoint
+        self.auditEndpoint = auditEndpoint
         self.discovery = discovery
     }
 
@@ -38,6 +40,7 @@ package final class RootPeerRouter: PeerDelegate {
         case (.post, "/peer/faults"): faultEndpoint.applyPeerOrder(request, on: handle)
         case (.post, DiagnosticsEndpoint.peerPath): diagnostics.endpoint.respondToPeer(request, on: handle)
         case (.post, ClusterMetricsEndpoint.peerPath): diagnostics.metrics.respondToPeer(request, on: handle)
+        case (.post, AuditEndpoint.peerPath): auditEndpoint.respondToPeer(request, on: handle)
         case (_, PeerKeyring.path): transport.respond(to: handle, gate.keyring.respond(to: request))
         case (.get, ChannelUpgrade.pingPath): transport.respond(to: handle, Response(status: 204))
         case (.post, RequestPart.path):
@@ -69,6 +72,7 @@ package final class RootPeerRouter: PeerDelegate {
 
     package func handleReport(_ event: PeerReport) -> Bool {
         diagnostics.endpoint.handleReport(event) || diagnostics.metrics.handleReport(event)
-            || faultEndpoint.handleReport(event) || next?.handleReport(event) == true
+            || faultEndpoint.handleReport(event) || auditEndpoint.handleReport(event)
+            || next?.handleReport(event) == true
     }
 }

@@ -1,22 +1,27 @@
 import ArgumentParser
 import CLISupport
+import Glibc
 import JSON
 import ParleyClient
 import Primitives
 
-/// Shows a node's audit log.
+/// Shows the audit records of all nodes.
 struct AuditSubcommand: ParsableCommand {
+    private static let pollMicroseconds: UInt32 = 500_000
+
     static let configuration = CommandConfiguration(
         commandName: "audit",
         abstract: "Show the audit log of changes and rejected requests.",
         discussion: """
               parley audit --user alice
-              parley audit --follow --endpoints http://127.0.0.1:9001
+              parley audit --key app/db
+              parley audit --follow
 
-            Each node records only the requests that it received, so query every node. It keeps the newest \
-            records in memory, and all of them in the file set by parley serve --audit-log.
+            The records of all nodes are listed in time order. Each node keeps its newest records in memory, \
+            and all of them in the file set by parley serve --audit-log.
             """)
     @Option(help: ArgumentHelp("Only this user's requests.", valueName: "name")) var user: String?
+    @Option(help: ArgumentHelp("Only the requests that changed this key.", valueName: "key")) var key: String?
     @Option(
         help: ArgumentHelp(
             "The number of newest records to show, up to 1000. (default: 100)", valueName: "number"))
@@ -30,24 +35,53 @@ struct AuditSubcommand: ParsableCommand {
     }
 
     func run() throws {
-        let request = ParleyRequest("GET", "/audit", query: queryItems(("user", user)))
-        var newest = request
-        newest.query += queryItems(("max", max.map { "\($0)" }))
+        var request: ParleyRequest = ParleyRequest("GET", "/audit", query: queryItems(("user", user)))
+        if let key {
+            let namespace: String = try connection.client().endpoints.first?.namespace ?? "default"
+            request.query += queryItems(("key", key), ("ns", namespace))
+        }
+        var page: ParleyRequest = request
+        page.query += queryItems(("max", max.map { "\($0)" }))
         guard follow else {
-            return try list(newest, as: .audit, output, connection, maxItems: (max ?? 100, "--max"))
+            return try list(
+                page, as: .audit, output, connection, maxItems: (max ?? 100, "--max"), footer: Self.coverage)
         }
-        var client = try connection.client()
-        let sentRequest = newest
-        let json = try withClientErrors { () throws(ClientError) in try client.sendChecked(sentRequest).json()
+        var poller: LongPoller = try LongPoller(connection)
+        var missing: [String] = []
+        while true {
+            let response: ParleyResponse = try poller.poll(page)
+            let json: JSONValue = try withClientErrors { () throws(ClientError) in try response.json() }
+            guard let cursor = json.text("cursor") else {
+                throw CommandFailure(.unavailable, "the node is too old to merge the audit records of others")
+            }
+            for text in json.missingNodes where !missing.contains(text) { printWarning(text) }
+            missing = json.missingNodes
+            if json["missed"] != nil { show(.object([.init("missed", .bool(true))]), connection, Self.line) }
+            for record in json.items("items") ?? [] { show(record, connection, Self.line) }
+            page.query = request.query + queryItems(("max", "1000"), ("cursor", cursor))
+            if json["more"] == nil { usleep(Self.pollMicroseconds) }
         }
-        let records = json.items("items") ?? []
-        for record in records { show(record, connection, Self.line) }
-        try readLog(
-            request, after: records.last?.text("id"), limit: .max, follows: true, connection, line: Self.line)
+    }
+
+    /// Says how far back the records of every node reach.
+    private static func coverage(of listing: Listing) -> String {
+        let nodes: [JSONValue] = listing["nodes"]?.elements ?? []
+        guard let node = nodes.max(by: { $0.text("since") ?? "" < $1.text("since") ?? "" }),
+            let since = node.text("since"), let name = node.text("name")
+        else { return "" }
+        let cause: String =
+            switch node.text("cause") {
+            case "start": "started then"
+            case "overflow": "has discarded older ones"
+            default: "has more than fit in one list"
+            }
+        return Terminal.printable("records before \(since) may be missing: \(name) \(cause)".rawBytes) + "\n"
     }
 
     private static func line(_ text: (String) -> String) -> String {
-        let details = ["method", "route", "name", "parameters", "items"].map(text).filter { $0 != "-" }
+        let details = ["namespace", "method", "route", "name", "parameters", "items"].map(text).filter {
+            $0 != "-"
+        }
         return "\(text("time")) \(text("node")) \(text("user")) \(text("address")): "
             + "\(details.joined(separator: " ")): \(text("status")) \(text("problem"))"
     }

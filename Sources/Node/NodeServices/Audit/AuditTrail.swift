@@ -28,6 +28,9 @@ package final class AuditTrail: StreamableLog, AuditSink {
         /// How many of the oldest records are known to fit their share of `maxBytes`.
         private var checked: Int = 0
         private(set) var dropped: UInt64 = 0
+        /// The times of the newest records that were dropped, and that lost their names.
+        private(set) var droppedAt: WallTime?
+        private(set) var abridgedAt: WallTime?
 
         subscript(number: Int) -> AuditRecord {
             guard number < count, let record = slots[(head + number) % Self.maxRecords] else {
@@ -50,6 +53,7 @@ package final class AuditTrail: StreamableLog, AuditSink {
             let bytes: Int = self[checked].request.byteCount
             if bytes > Self.maxBytes / Self.maxRecords {
                 slots[(head + checked) % Self.maxRecords]?.abridge()
+                abridgedAt = slots[(head + checked) % Self.maxRecords]?.time
                 byteCount -= bytes
             }
             checked += 1
@@ -59,6 +63,7 @@ package final class AuditTrail: StreamableLog, AuditSink {
             if let oldest = slots[head].take() {
                 byteCount -= oldest.request.byteCount
                 dropped = oldest.id.number
+                droppedAt = oldest.time
             }
             head = (head + 1) % Self.maxRecords
             count -= 1
@@ -179,8 +184,30 @@ package final class AuditTrail: StreamableLog, AuditSink {
         return id.process == process && id.number <= lastPosition ? (id.number, true) : (0, false)
     }
 
-    package func dropped(_: AuditQuery) -> UInt64 {
-        max(changes.dropped, rejections.dropped, unchanged.dropped)
+    /// The buffers that can have records that match a query.
+    private func rings(for query: AuditQuery) -> [RecordRing] {
+        query.key == nil ? [changes, rejections, unchanged] : [changes]
+    }
+
+    package func dropped(_ query: AuditQuery) -> UInt64 { rings(for: query).map(\.dropped).max() ?? 0 }
+
+    /// Returns this node's part of a list. `start` is when the node started.
+    package func page(for request: AuditPageRequest, start: WallTime) -> AuditPage {
+        let query: AuditQuery = request.query
+        let losses: [WallTime?] =
+            rings(for: query).map(\.droppedAt) + [query.key == nil ? nil : changes.abridgedAt]
+        let overflow: WallTime? = losses.compactMap { $0 }.max()
+        var page: AuditPage = AuditPage(
+            since: overflow ?? start, overflow == nil ? .start : .overflow,
+            last: TransitionID(process: process, number: lastPosition))
+        if request.isForward {
+            let (place, isKnown): (UInt64, Bool) = position(after: query.after)
+            page.hasMissed = !isKnown || place < dropped(query)
+            page.records = records(query, after: place, limit: request.limit + 1).records
+        } else {
+            page.records = newest(query, limit: request.limit + 1)
+        }
+        return page
     }
 
     package func chunk(
@@ -197,10 +224,10 @@ package final class AuditTrail: StreamableLog, AuditSink {
         _ query: AuditQuery, after position: UInt64, limit: Int
     ) -> (records: [AuditRecord], isCut: Bool) {
         var found: [AuditRecord] = []
-        let rings: [RecordRing] = [changes, rejections, unchanged]
+        let rings: [RecordRing] = self.rings(for: query)
         var rest: [Range<Int>] = rings.map { $0.count(upTo: position)..<$0.count }
         while found.count < limit, let record = next(in: rings, &rest, isOldest: true) {
-            if matches(record, query) { found.append(record) }
+            if record.matches(query) { found.append(record) }
         }
         return (found, rest.contains { !$0.isEmpty })
     }
@@ -208,10 +235,10 @@ package final class AuditTrail: StreamableLog, AuditSink {
     /// Returns the newest matching records, oldest first.
     package func newest(_ query: AuditQuery, limit: Int) -> [AuditRecord] {
         var found: [AuditRecord] = []
-        let rings: [RecordRing] = [changes, rejections, unchanged]
+        let rings: [RecordRing] = self.rings(for: query)
         var rest: [Range<Int>] = rings.map { 0..<$0.count }
         while found.count < limit, let record = next(in: rings, &rest, isOldest: false) {
-            if matches(record, query) { found.append(record) }
+            if record.matches(query) { found.append(record) }
         }
         return found.reversed()
     }
@@ -228,9 +255,5 @@ package final class AuditTrail: StreamableLog, AuditSink {
         guard let best else { return nil }
         rest[best.ring] = isOldest ? rest[best.ring].dropFirst() : rest[best.ring].dropLast()
         return best.record
-    }
-
-    private func matches(_ record: AuditRecord, _ query: AuditQuery) -> Bool {
-        query.user == nil || query.user == record.principal?.user
     }
 }

@@ -76,6 +76,7 @@ final class ImportHandler: EnvironmentAccess {
                 return responder.reject(handle, code, importing.plan.traits, requestID: importing.requestID)
             }
             inFlight[handle]?.audited.details.conditionFailed = importing.plan.hasFailedLines
+            inFlight[handle]?.audited.details.changedKeys = importing.plan.changedKeys
             var context = core.responseContext()
             context.requestID = importing.requestID
             responder.send(handle, responder.api.render(import: importing.plan, context: context))

@@ -9,12 +9,16 @@ struct AuthComponents {
     let passwords: PasswordVerifier
     let auditEndpoint: AuditEndpoint
 
-    init(services: RequestServices, replica: HostedReplica, process: ProcessResources) {
+    init(
+        services: RequestServices, network: NetworkComponents, replica: HostedReplica,
+        process: ProcessResources
+    ) {
         passwords = PasswordVerifier(services: services)
         logins = IdentityLogins(services: services)
         issuer = CredentialIssuer(
             services: services, passwords: passwords, logins: logins, writes: replica.writes)
         largeBodies = LargeBodyScreen(services: services, http: process.http)
-        auditEndpoint = AuditEndpoint(services: services, streamer: replica.streamer)
+        auditEndpoint = AuditEndpoint(
+            services: services, validator: network.validator, streamer: replica.streamer)
     }
 }

@@ -1,12 +1,11 @@
 // The route for the audit log, which records changes and rejected requests.
 
 public import HTTP
-import JSON
 public import Primitives
 import Store
 public import WatchProtocol
 
-/// A request for a node's audit records.
+/// A request for audit records.
 public struct AuditPlan: Sendable {
     /// Whether the records are listed or streamed.
     public enum Mode: Sendable {
@@ -20,6 +19,10 @@ public struct AuditPlan: Sendable {
     public let query: AuditQuery
     /// Whether the records are listed or streamed.
     public let mode: Mode
+    /// Whether a list has only this node's records, as a stream always does.
+    package let isLocal: Bool
+    /// For a list that continues another, the last record that it had of each node.
+    package let cursor: [String: TransitionID]?
     /// The client's response preferences.
     public let traits: RequestTraits
 }
@@ -28,6 +31,10 @@ public struct AuditPlan: Sendable {
 public struct AuditQuery: Sendable, Equatable {
     /// Selects this user's records; nil selects all users.
     public var user: String?
+    /// Selects the requests that have changed this key, or may have.
+    package var key: [UInt8]?
+    /// Selects the requests to this namespace; nil selects all namespaces.
+    package var namespace: String?
     /// Selects records after this ID; nil selects all retained records.
     public var after: TransitionID?
     /// The position from which a stream resumes. It overrides ``after``.
@@ -39,10 +46,17 @@ public struct AuditQuery: Sendable, Equatable {
 
 extension RouteEntry {
     static let audit = RouteEntry(
-        "audit", .get, "/audit", .admin(.cluster), [.user, .from, .after, .max, .wait]
+        "audit", .get, "/audit", .admin(.cluster),
+        [.user, .key, .ns, .here, .cursor, .from, .after, .max, .wait]
     ) { api, request throws(Problem) in
         let parameters = request.parameters
         var query = AuditQuery(user: try parameters.text(.user))
+        query.namespace = try parameters.text(.ns)
+        query.key = parameters[.key]
+        if let key = query.key, key.count > api.settings.limits.keyBytes {
+            throw Problem(.badRequest, "key must be at most \(api.settings.limits.keyBytes) bytes")
+                .with("parameter", .text(Parameter.key.rawValue))
+        }
         query.after = try api.transitionID(parameters.text(.after), "after")
         query.position = try api.position(request)
         if query.position == nil, let last = request.http.fieldText("last-event-id") {
@@ -53,13 +67,22 @@ extension RouteEntry {
             end.wait != nil || query.position != nil || request.traits.flags.contains(.lines)
             || api.prefersEventStream(request.http)
         let format = api.prefersEventStream(request.http) ? WatchFormat.events : .lines
+        var cursor: [String: TransitionID]? = query.after.map { [api.settings.nodeName: $0] }
+        if let text = try parameters.text(.cursor) {
+            guard !isStream, cursor == nil, let parsed = MergedAudit.parse(cursor: text) else {
+                throw parameters.invalid(
+                    .cursor, Array(text.utf8), "must be the 'cursor' of a list, without after or a stream")
+            }
+            cursor = parsed
+        }
+        let isLocal: Bool = try parameters.flag(.here) || query.after != nil
         return .audit(
             AuditPlan(
                 query: query,
                 mode: isStream
                     ? .follow(format, maximum: end.most, wait: end.wait)
                     : .list(maximum: min(end.most ?? api.settings.limits.pageCount, 1_000)),
-                traits: request.traits))
+                isLocal: isLocal, cursor: cursor, traits: request.traits))
     }
     .parameter(.wait, .streamDuration)
     .parameter(.after, .streamPosition)
@@ -67,26 +90,6 @@ extension RouteEntry {
 }
 
 extension HTTPAPI {
-    /// Renders a list of audit records. `isComplete` is false if some of the requested records are no longer
-    /// retained.
-    public func render(
-        audit records: [AuditRecord], of plan: AuditPlan, isComplete: Bool, context: ResponseContext
-    ) -> HTTP.Response {
-        json(revision: context.revision, traits: plan.traits, context: context) { json in
-            json.beginObject()
-            json.name("items")
-            json.beginArray()
-            for record in records {
-                json.beginObject()
-                write(record, to: &json)
-                json.endObject()
-            }
-            json.endArray()
-            if !isComplete { json.field("missed", true) }
-            json.endObject()
-        }
-    }
-
     /// Returns the response head of an audit stream.
     public func auditStream(
         _ format: WatchFormat, of plan: AuditPlan, context: ResponseContext

@@ -1,6 +1,7 @@
 // The state of an import in progress. Parsing, committing and reporting alternate in bounded steps, so that a
 // large body cannot block the node's event loop for long.
 
+package import Admission
 public import Primitives
 public import Store
 
@@ -38,6 +39,8 @@ public struct ImportPlan: Sendable {
     /// Keeps the body's memory reserved, because an import goes on after its client has left.
     var reservation: (any AnyObject & Sendable)?
     var report = ImportReport()
+    /// The keys that were stored, or may have been.
+    package private(set) var changedKeys: ChangedKeys = ChangedKeys()
     /// The number of the import's commands that have completed so far.
     var committed = 0
     /// The outcome of the first command, if that command failed in a way that fails the whole import.
@@ -94,7 +97,11 @@ public struct ImportPlan: Sendable {
         let batch = reader.takeBatch()
         for (index, line) in batch.lines.enumerated() {
             report.add(reader.takeBadLines(before: line))
+            let before: Int = report.possiblyApplied
             report.add(line: line, index: index, of: outcome, createOnly: reader.createOnly)
+            if report.possiblyApplied > before, let key = batch.operation.importedKey(at: index) {
+                changedKeys.add(key)
+            }
         }
     }
 }
@@ -105,6 +112,17 @@ public enum BatchOutcome: Sendable {
     case outcome(Store.Outcome)
     /// The command was not committed, or its outcome is unknown.
     case failed(ProblemCode)
+}
+
+extension Store.Operation {
+    fileprivate func importedKey(at index: Int) -> [UInt8]? {
+        switch self {
+        case .batch(let puts, _): puts[index].key
+        case .put(let key, _, _, _), .leasedPut(let key, _, _, _, _): key
+        case .typed(_, let operation), .fenced(_, let operation): operation.importedKey(at: index)
+        default: (action as? ApplyKeyOperations)?.operations[index].key
+        }
+    }
 }
 
 extension Rejection {

@@ -59,6 +59,8 @@ struct ImportReport: Sendable {
     /// The failed lines that may have been stored.
     private var unknown: Int = 0
 
+    var possiblyApplied: Int { applied + unknown }
+
     mutating func add(_ badLines: [ImportReader.BadLine]) {
         for bad in badLines { write(bad.line, .failed(bad.code, bad.detail)) }
     }

@@ -1,13 +1,17 @@
-// This node's newest audit records.
+// The newest audit records of all nodes.
 
 import { ask, may, path, Refusal } from "./api.js";
 import { textOf } from "./bytes.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
+import { selectedNamespace } from "./scope.js";
+import { smallTable } from "./table.js";
 import { badge, dropdown, searchBox } from "./widgets.js";
 import { moment } from "./words.js";
 
 const maxRecords = 1000;
+const maxChanges = 10;
+const causes = { start: "started then", overflow: "has discarded older ones" };
 const outcomes = [
     ["", "All requests"],
     ["denied", "Denied requests"],
@@ -34,12 +38,62 @@ function describeRange(range) {
     return `keys from "${textOf(range, "start")}" to ${end === undefined ? "the end" : `before "${end}"`}`;
 }
 
+/**
+ * Says what a list lacks: the nodes that did not respond, and the time before which records are gone.
+ * @param {{name: string, since?: string, cause?: string, missing?: string}[]} nodes
+ */
+function coverage(nodes = []) {
+    const latest = nodes
+        .filter(({ since }) => since)
+        .sort((a, b) => a.since.localeCompare(b.since))
+        .at(-1);
+    const cause = causes[latest?.cause] ?? "has more than fit in one list";
+    return [
+        nodes.map(
+            ({ name, missing }) =>
+                missing && h("p.problem", { role: "status" }, `Incomplete: ${name} ${missing}.`),
+        ),
+        latest && h("small", `Records before ${moment(latest.since)} may be missing: ${latest.name} ${cause}.`),
+    ];
+}
+
+/** Loads the newest requests that changed the key with this escaped path; null without the permission. */
+export async function loadChanges(key) {
+    if (!(await may("admin", "cluster"))) return null;
+    return ask(path(`/audit?key=${key}`, { ns: selectedNamespace ?? "default", max: maxChanges }));
+}
+
+/** Shows the result of `loadChanges`, or its refusal. */
+export const drawChanges = (changes) =>
+    h(
+        "section",
+        { "aria-labelledby": "authors", id: "changed-by" },
+        h("h3", { id: "authors" }, "Changed by"),
+        changes instanceof Refusal
+            ? h("p.problem", changes.message)
+            : [
+                  smallTable(
+                      ["User", "Time", "Revision", "Request", "Node"],
+                      [...changes.items].reverse(),
+                      (record) => [
+                          `${record.keys_unknown ? "possibly " : ""}${record.user ?? "anonymous"}`,
+                          moment(record.time),
+                          record.revision ?? (record.status && record.status < 300 ? "–" : "outcome unknown"),
+                          h("code.long", `${record.method} ${record.route ?? textOf(record, "name")}`),
+                          record.node,
+                      ],
+                      "The audit log has no change of this key.",
+                  ),
+                  coverage(changes.nodes),
+              ],
+    );
+
 const records = new List({
     kind: "cluster",
     path: "/audit",
     id: ({ id }) => id,
-    empty: "No records since this node started.",
-    /** @param {{items: object[]}} [rest] older records, kept so that new ones do not shift the pages */
+    empty: "No records.",
+    /** @param {{items: object[], nodes: object[]}} [rest] older records, kept so that new ones do not shift the pages */
     async fetch(rest) {
         // A denied request would itself be recorded at every refresh.
         if (!(await may("admin", "cluster"))) {
@@ -49,22 +103,24 @@ const records = new List({
         const matches = (record) =>
             (!outcome || [401, 403, 429].includes(record.status)) &&
             JSON.stringify(Object.values(record)).toLowerCase().includes(text.toLowerCase());
-        const all =
-            rest?.items ??
-            (await ask(path("/audit", { user, max: maxRecords }))).items.filter(matches).reverse();
+        const { items, nodes } = rest ?? (await ask(path("/audit", { user, max: maxRecords })));
+        const all = rest ? items : items.filter(matches).reverse();
         return {
             items: all.slice(0, this.limit),
-            next: all.length > this.limit && { items: all.slice(this.limit) },
+            nodes,
+            next: all.length > this.limit && { items: all.slice(this.limit), nodes },
         };
     },
     filter: ({ user, outcome, text }, update) => [
         searchBox("Search records", text, (text) => update({ text })),
         searchBox("User", user, (user) => update({ user })),
         dropdown("Outcome", outcomes, outcome, (outcome) => update({ outcome })),
-        h("small", `This node's newest ${maxRecords} records`),
+        h("small", `The newest ${maxRecords} records.`),
+        coverage(records.answer.nodes),
     ],
     columns: [
         ["Time", ({ time }) => moment(time)],
+        ["Node", ({ node }) => node],
         ["User", ({ user }) => user ?? "anonymous"],
         ["Client", ({ address }) => address],
         [

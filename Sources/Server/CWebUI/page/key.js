@@ -1,6 +1,7 @@
 // One key: its value, its history, and changes of it that are made only if nobody else was faster.
 
 import { ask, look, may, Refusal, tell } from "./api.js";
+import { drawChanges, loadChanges } from "./audit.js";
 import { bytesOf, bytesOfPath, dump, readable, textOf } from "./bytes.js";
 import { difference } from "./difference.js";
 import { h } from "./html.js";
@@ -31,6 +32,7 @@ export async function loadKey(path) {
     const item = answer.items[0] ?? null;
     if (mine.item === undefined || item?.revision !== mine.item?.revision) {
         mine.versions = item ? await history(path, item.revision) : [];
+        mine.areChangesCurrent = false;
         mine.seen = null;
         mine.isLeaving = false;
     }
@@ -150,7 +152,25 @@ export function drawKey(redraw) {
         problem && h("p.problem", { role: "alert" }, problem),
         edit?.mine !== undefined ? conflict(redraw) : edit ? editor(redraw) : value(redraw),
         !edit && versions(redraw),
+        !edit && changes(redraw),
     );
+}
+
+/// Loaded after the key is shown, because a node that is down delays the audit log.
+function changes(redraw) {
+    const mine = key;
+    async function load(mayRetry) {
+        const revision = mine.item?.revision;
+        const loaded = await loadChanges(mine.path).catch((refusal) => refusal);
+        if (key !== mine || revision !== mine.item?.revision) return;
+        mine.changes = loaded;
+        redraw();
+        // The node that serves a write may record it after this node has applied it.
+        if (mayRetry && loaded && loaded.items?.at(-1)?.revision !== revision) setTimeout(load, 1000, false);
+    }
+    if (!mine.areChangesCurrent) load(true);
+    mine.areChangesCurrent = true;
+    return mine.changes && drawChanges(mine.changes);
 }
 
 function about(item) {

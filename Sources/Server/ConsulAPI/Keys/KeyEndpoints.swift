@@ -40,6 +40,7 @@ struct KeyEndpoints {
         executor.write(call, ApplyKeyOperations([operation])) { results in
             call.auditDetails.conditionFailed = !results.failures.isEmpty
             call.auditDetails.isUnchanged = !results.failures.isEmpty
+            call.auditDetails.revision = results.entries.first?.row.modRevision.rawValue ?? 0
             switch results.failures.first?.reason {
             case nil: call.finish(.yes)
             case .invalidSession: call.fail(.unavailable(operation.describe(.invalidSession)))

@@ -95,7 +95,10 @@ struct SessionEndpoints {
         call.audit()
         executor.write(
             call, RevokeLease(id: id), recover: { $0 == .coordination(.leaseNotFound(id)) ? .yes : nil },
-            then: { _ in call.finish(.yes) })
+            then: { [executor] outcome in
+                call.auditDetails.record(outcome, in: executor.backend.keyspace)
+                call.finish(.yes)
+            })
     }
 
     func read(_ call: ConsulCall) throws(ConsulError) {

@@ -19,7 +19,12 @@ struct TransactionEndpoint {
         let operations = try call.bodyOperations()
         let written = operations.filter(\.verb.isWrite)
         guard !written.isEmpty else { return read(operations, call) }
-        call.audit(written.map(\.key))
+        call.audit(keys: written.map(\.key))
+        if !call.auditDetails.namesExactly(writes: written.count) {
+            call.auditDetails.changedKeys = written.reduce(into: ChangedKeys()) {
+                if $1.verb == .deleteTree { $0.addDeletion(of: .prefix($1.key)) } else { $0.add($1.key) }
+            }
+        }
         for operation in written where operation.verb == .deleteTree {
             call.auditDetails.addDeletion(of: .prefix(operation.key))
         }

@@ -126,7 +126,7 @@ final class KVService {
             return try write(step: .put(put), for: call)
         }
         guard put.key.count + value.count < executor.limits.requestBytes else { throw .requestTooLarge }
-        call.audit([put.key])
+        call.audit(keys: [put.key])
         let operation: Operation =
             put.lease.map {
                 .leasedPut(key: put.key, value: value, guard: nil, returnPrevious: false, lease: $0)
@@ -135,6 +135,7 @@ final class KVService {
         executor.authorize(call, [RequiredPermission(.write, .kv, .name(put.key))]) { [executor] in
             executor.write(call, operation) { outcome in
                 if case .put(let put) = outcome {
+                    call.auditDetails.revision = put.revision.rawValue
                     executor.respond(call, at: put.revision, bytes: 0) { _ in }
                 }
             }
@@ -146,7 +147,7 @@ final class KVService {
         guard !request.returnsPrevious else {
             return try write(step: .delete(range, returnsPrevious: true), for: call)
         }
-        call.audit([range.start])
+        call.audit(keys: [range.start])
         call.auditDetails.addDeletion(of: range)
         let operation: Operation =
             range.onlyKey.map { .delete(key: $0, guard: nil, returnPrevious: false, mustExist: false) }
@@ -155,6 +156,7 @@ final class KVService {
             executor.write(call, operation) { outcome in
                 guard case .deleted(let count, let revision, _) = outcome else { return }
                 call.auditDetails.isUnchanged = count == 0
+                if count > 0 { call.auditDetails.revision = revision.rawValue }
                 executor.respond(call, at: revision, bytes: 0) { $0.int64(2, "deleted", Int64(count)) }
             }
         }
@@ -181,7 +183,7 @@ final class KVService {
         guard size < executor.limits.requestBytes, summary.rangeBytes <= Self.maxRangeBytes else {
             throw .requestTooLarge
         }
-        call.audit(request.writtenKeys)
+        call.audit(keys: request.writtenKeys)
         if !summary.hasOnlySingleKeys {
             request.transaction.forEachStep {
                 if case .delete(let range, _) = $0 { call.auditDetails.addDeletion(of: range) }
@@ -196,7 +198,7 @@ final class KVService {
         guard let result = outcome.output(RangeTransactionResult.self) else {
             return call.finish(CallExecutor.unexpectedResult)
         }
-        call.auditDetails.conditionFailed = !result.succeeded
+        call.auditDetails.record(result, of: request.transaction)
         call.auditDetails.isUnchanged =
             !result.succeeded && RangeTransaction(then: request.transaction.failure).isReadOnly
         let isTransaction: Bool = call.method == .txn

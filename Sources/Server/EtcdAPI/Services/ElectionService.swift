@@ -76,9 +76,9 @@ final class ElectionService {
     }
 
     private func change(_ key: [UInt8], by transaction: RangeTransaction, for call: EtcdCall) {
-        call.audit([key])
+        call.audit(keys: [key])
         executor.write(call, action: ApplyRangeTransaction(transaction)) { [executor] result in
-            call.auditDetails.conditionFailed = !result.succeeded
+            call.auditDetails.record(result, of: transaction)
             guard result.succeeded || call.method != .proclaim else {
                 return call.finish(EtcdError(.unknown, "election: not leader"))
             }
@@ -123,7 +123,7 @@ final class ElectionService {
         let transaction = RangeTransaction(
             if: [candidate.isCurrent], then: [.put(put)],
             else: [.read(RangeRead(key))] + (call.method == .campaign ? [.transaction(update)] : []))
-        call.audit([candidate.key])
+        call.audit(keys: [candidate.key])
         executor.write(call, action: ApplyRangeTransaction(transaction)) { [self] result in
             var created = result.revision
             if case .read(let read, _)? = result.steps.first, let row = read.rows.first {

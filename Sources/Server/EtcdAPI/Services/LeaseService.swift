@@ -22,6 +22,7 @@ final class LeaseService {
             let id = LeaseNumber.id(of: try fields.int64(1, "ID"))
             call.audit([Array(id.utf8)])
             executor.write(call, action: RevokeLease(id: id)) { [executor] outcome in
+                call.auditDetails.record(outcome, in: executor.replica.keyspace)
                 if case .revoked(_, _, let revision) = outcome { executor.respond(call, at: revision) }
             }
         case .leaseTimeToLive:

@@ -32,7 +32,8 @@ struct MigrationService {
             throw .invalidArgument(
                 "an import has a repeated key, an unlisted lease or inconsistent revisions")
         }
-        call.audit(action.items.map(\.key))
+        call.audit(keys: action.items.map(\.key))
+        call.auditDetails.changedKeys = action.items.reduce(into: ChangedKeys()) { $0.add($1.key) }
         executor.authorize(call, action.permissions) {
             executor.write(call, action: action) { executor.respond(call, at: $0.revision) }
         }

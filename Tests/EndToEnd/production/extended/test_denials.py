@@ -41,7 +41,7 @@ def test_only_a_node_with_a_quorum_denies_a_request(cluster):
         cluster.kill(voter)
     assert statuses(cluster, UNKNOWN_TOKEN, REQUESTS) == [503, 503, 500, 503, 503]
     assert statuses(cluster, None, FORBIDDEN) == [503, 503, 500]
-    records = cluster.client(user=ADMIN).get("/audit?max=500").json()["items"]
+    records = cluster.client(user=ADMIN).get("/audit?here&max=500").json()["items"]
     changed = [record.get("changed") for record in records if record["status"] in (500, 503)]
     assert changed == [False] * len(REQUESTS + FORBIDDEN)
 

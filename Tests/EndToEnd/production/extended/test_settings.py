@@ -50,7 +50,7 @@ def bearer(token):
 
 
 def last_record(admin):
-    return admin.get("/audit?max=1").json()["items"][0]
+    return admin.get("/audit?here&max=1").json()["items"][0]
 
 
 def check_edit(admin, method, path, change):
@@ -163,7 +163,7 @@ def test_audit_log_names_what_was_granted(cluster):
 
 
 def recorded_changes(client, method):
-    records = client.get("/audit?max=1000").json()["items"]
+    records = client.get("/audit?here&max=1000").json()["items"]
     return sum(record["method"] == method and record.get("changed", True) for record in records)
 
 
@@ -187,11 +187,11 @@ def test_audit_log_folds_repeated_settings(cluster):
     for method, path in (("PUT", f"/ns/{SHARDED}"), ("PUT", "/auth"), ("PATCH", "/placement"), ("PATCH", "/compaction")):
         shown = admin.get(path).json()
         admin.request(method, path, shown)
-        before = recorded_changes(admin, method), len(admin.get("/audit?max=1000").json()["items"])
+        before = recorded_changes(admin, method), len(admin.get("/audit?here&max=1000").json()["items"])
         for _ in range(100):
             admin.request(method, path, shown)
         assert recorded_changes(admin, method) == before[0]
-        assert len(admin.get("/audit?max=1000").json()["items"]) < before[1] + 50
+        assert len(admin.get("/audit?here&max=1000").json()["items"]) < before[1] + 50
 
 
 def test_audit_log_has_one_of_concurrent_equal_changes(cluster):
