@@ -30,7 +30,8 @@ package struct ApplyRun {
         let changes: [Change] = plan.changes
         let cascaded: Int = Set(plan.cascades.values.joined().compactMap(\.deleted)).count
         let counts: [String] = Change.Action.allCases.map { action in
-            "\(changes.count(where: { $0.action == action }) + (action == .delete ? cascaded : 0)) to \(action)"
+            let direct: Int = changes.count { $0.action == action }
+            return "\(action == .delete ? direct + cascaded : direct) to \(action)"
         }
         var lines: [String] = []
         for change in changes {
