@@ -53,7 +53,8 @@ function coverage(nodes = []) {
             ({ name, missing }) =>
                 missing && h("p.problem", { role: "status" }, `Incomplete: ${name} ${missing}.`),
         ),
-        latest && h("small", `Records before ${moment(latest.since)} may be missing: ${latest.name} ${cause}.`),
+        latest &&
+            h("small", `Records before ${moment(latest.since)} may be missing: ${latest.name} ${cause}.`),
     ];
 }
 
@@ -78,7 +79,8 @@ export const drawChanges = (changes) =>
                       (record) => [
                           `${record.keys_unknown ? "possibly " : ""}${record.user ?? "anonymous"}`,
                           moment(record.time),
-                          record.revision ?? (record.status && record.status < 300 ? "–" : "outcome unknown"),
+                          record.revision ??
+                              (record.status && record.status < 300 ? "–" : "outcome unknown"),
                           h("code.long", `${record.method} ${record.route ?? textOf(record, "name")}`),
                           record.node,
                       ],

@@ -166,7 +166,8 @@ function changes(redraw) {
         mine.changes = loaded;
         redraw();
         // The node that serves a write may record it after this node has applied it.
-        if (mayRetry && loaded && loaded.items?.at(-1)?.revision !== revision) setTimeout(load, 1000, false);
+        const isBehind = loaded && loaded.items?.at(-1)?.revision !== revision;
+        if (mayRetry && isBehind) setTimeout(load, 1000, false);
     }
     if (!mine.areChangesCurrent) load(true);
     mine.areChangesCurrent = true;

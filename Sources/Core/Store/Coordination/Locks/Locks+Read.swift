@@ -97,7 +97,7 @@ extension Keyspace {
         return found
     }
 
-    /// Returns the lease's owner if it has sent the request. A user that shares the lease must not pass for it.
+    /// Returns the lease's owner if it has sent the request, because other users may share the lease.
     private func sender(of request: RequestID, under lease: String) -> String? {
         coordination.owner(ofLease: lease).flatMap { request.wasSent(by: $0) ? $0 : nil }
     }

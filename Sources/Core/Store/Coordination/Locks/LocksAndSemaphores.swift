@@ -97,7 +97,7 @@ public struct LockGrant: Sendable, Equatable {
     public let revision: Revision
     /// The number of free permits of the semaphore.
     public let available: UInt64
-    /// The authenticated user that holds the lock. Only reads look it up, so it is neither stored nor compared.
+    /// The authenticated holder. Only reads look it up, so it is neither stored nor compared.
     package var user: String?
 
     public static func == (a: LockGrant, b: LockGrant) -> Bool {
