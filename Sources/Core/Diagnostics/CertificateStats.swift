@@ -51,6 +51,45 @@ package struct CertificateStats: DiagnosticCheck {
     }
 }
 
+/// The state of a node's certificate from the cluster's secret.
+package struct ClusterCertificateStats: DiagnosticCheck {
+    private let authorities: [String]
+    private let failure: String?
+    private let expiry: WallTime
+
+    /// `authorities` are fingerprints, of which the first one issues.
+    package init(authorities: [String], failure: String?, expiry: WallTime) {
+        self.authorities = authorities
+        self.failure = failure
+        self.expiry = expiry
+    }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        var findings: [Finding] = []
+        if let failure {
+            let hasExpired: Bool = reporter.since(expiry) >= .zero
+            findings.append(
+                Finding(
+                    .certificateInvalid, hasExpired ? .critical : .warning,
+                    "On \(reporter.node): \(failure).", on: [reporter.node],
+                    [Evidence("reason", failure), Evidence("ends", expiry)],
+                    effect: "Unless this is corrected, clients and other nodes will lose this node.",
+                    next: "parley doctor  # again, after correcting the cause; see /help/encryption"))
+        }
+        guard authorities.count > 1 else { return findings }
+        let names: [Substring] = authorities.map { $0.prefix(15) }
+        findings.append(
+            Finding(
+                .secretRotating, .notice,
+                "\(reporter.node) uses the CA \(names[0]), and also trusts "
+                    + "\(names.dropFirst().joined(separator: " and ")).", on: [reporter.node],
+                [Evidence("authorities", authorities.joined(separator: " "))],
+                effect: "Each of these secrets gives full access until the rotation is finished.",
+                next: "parley doctor  # all nodes must show the same CAs before the next step"))
+        return findings
+    }
+}
+
 /// A CRL that is ignored because its signature does not verify.
 package struct IgnoredCRLStats: DiagnosticCheck {
     private let reason: String

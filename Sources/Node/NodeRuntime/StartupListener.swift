@@ -62,7 +62,9 @@ struct StartupListener {
             if server.deadline <= now { server.expire(at: now, on: poller, into: &inbound) }
             handleInbound(&server, at: now)
             server.flush(at: now, on: poller, into: &inbound)
-            _ = admission.takeRejections()
+            if admission.takeRejections().contains(where: { $0.peerURL != nil }) {
+                discovery.recordUnprovenCaller()
+            }
         }
         try results[0].get()
         return held.map { .request($0.connection, $0.request) } + inbound
@@ -93,7 +95,13 @@ struct StartupListener {
     /// Returns the immediate response to a request, or nil if the request should be queued until the node
     /// runs.
     private func response(to request: Request, from connectionInfo: ConnectionInfo) -> Response? {
-        if let rejection = admission.rejection(of: request, from: connectionInfo) { return rejection }
+        if let rejection = admission.rejection(of: request, from: connectionInfo) {
+            // The server rejects only requests with a body by itself.
+            if rejection.problem == .unprovenPeer, request.field("parley-peer-url") != nil {
+                discovery.recordUnprovenCaller()
+            }
+            return rejection
+        }
         if request.path.elementsEqual("/livez".utf8) {
             return Response(status: 200, contentType: "text/plain", body: Array("ok\n".utf8))
         }

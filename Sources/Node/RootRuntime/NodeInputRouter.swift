@@ -63,7 +63,7 @@ package final class NodeInputRouter: EnvironmentAccess {
         if exchange(&identity, with: serverSecrets?.identityHash) != identity { peers.replaceChannels() }
         switch event {
         case .certificates:
-            report(.notice("the TLS files have changed: new connections use them"))
+            report(.notice(serverSecrets?.summary ?? ""))
             for warning in serverSecrets?.warnings(hasPeers: !memberList.peers.isEmpty) ?? [] {
                 report(.warning(warning))
             }

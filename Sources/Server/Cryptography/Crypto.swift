@@ -34,7 +34,7 @@ public enum Crypto {
     }
 
     /// Derives a 32-byte key with HKDF-SHA-256 (RFC 5869).
-    static func hkdf(_ secret: [UInt8], salt: [UInt8], info: String) -> [UInt8] {
+    package static func hkdf(_ secret: [UInt8], salt: [UInt8], info: String) -> [UInt8] {
         let key: [UInt8] = hmac(secret, key: salt.isEmpty ? [UInt8](repeating: 0, count: 32) : salt)
         return hmac(Array(info.utf8) + [1], key: key)
     }

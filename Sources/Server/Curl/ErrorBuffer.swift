@@ -14,9 +14,6 @@ final class ErrorBuffer {
         // Also look for a TLS alert in the error text. In TLS 1.3, a server rejects the client's certificate
         // with an alert after the handshake, so the error code may not mention SSL.
         guard tls?.failure != nil || general.contains("SSL") || detail.contains(" alert ") else { return "" }
-        if tls != nil, detail.hasSuffix("application verification failure") {
-            return "SSL certificate problem: the node has another cluster secret, and so another CA"
-        }
         let text = tls?.failure ?? detail
         return text.contains("SSL") ? text : "\(general): \(text)"
     }

@@ -64,7 +64,7 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         return SSL_TLSEXT_ERR_OK
     }
 
-    /// The callback of `SSL_CTX_set_cert_cb`, for a node that has the operator's certificate and the secret's.
+    /// The callback of `SSL_CTX_set_cert_cb`, for a node with the operator's certificate and the secret's.
     static func selectCertificate(_ session: OpaquePointer?) -> Int32 {
         let policy: TrustPolicy? = RecordSocket.of(SSL_get_rbio(session)).pointee.verification?.policy
         return policy?.cluster?.identity.presentIfRequested(on: session) ?? 1

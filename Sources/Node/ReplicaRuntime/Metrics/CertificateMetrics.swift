@@ -51,7 +51,7 @@ struct CertificateMetrics {
 extension TLSCredentials {
     /// Returns the certificate checks for `parley doctor`.
     package func stats(hasPeers: Bool) -> [any DiagnosticCheck] {
-        var stats: [any DiagnosticCheck] = expiries.map { expiry in
+        var stats: [any DiagnosticCheck] = expiries.filter { !$0.path.isEmpty }.map { expiry in
             let kind: CertificateStats.Kind =
                 switch expiry.kind {
                 case .certificate: .certificate
@@ -67,8 +67,11 @@ extension TLSCredentials {
             stats.append(InvalidCertificateStats(reason: problem.description, isInUse: true))
         }
         for reason in ignoredRevocationLists { stats.append(IgnoredCRLStats(reason: reason)) }
-        if let reloadFailure {
-            stats.append(InvalidCertificateStats(reason: reloadFailure, isInUse: false))
+        if let fileFailure { stats.append(InvalidCertificateStats(reason: fileFailure, isInUse: false)) }
+        if let cluster {
+            stats.append(
+                ClusterCertificateStats(
+                    authorities: cluster.fingerprints, failure: cluster.failure, expiry: cluster.expiry))
         }
         return stats
     }

@@ -10,7 +10,7 @@ import TLS
 /// For `--secret-file` and `--root-password-file`: creates the first user, enables authentication, and then
 /// admits clients. While a cluster moves to a secret, it only creates the user.
 ///
-/// Every node that has such an option proposes this, because the leader may lack it. Repeating it is harmless.
+/// Every node with such an option proposes this, because the leader may lack it. Repeating it is harmless.
 final class AuthBootstrapper: LoopComponent {
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
     private static let retryInterval: Instant.TimeAmount = .seconds(5)

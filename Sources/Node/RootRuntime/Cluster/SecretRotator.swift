@@ -4,6 +4,7 @@ import PeerAuthentication
 import Primitives
 import ReplicaRuntime
 import Store
+import TLS
 
 /// Replaces the peer secret after a removal, and publishes the key with which this node can return if it
 /// misses a replacement.
@@ -38,6 +39,7 @@ final class SecretRotator: LoopComponent {
     private func advance() {
         nextCheck = now + Self.interval
         let isOverlapping: Bool = gate.keyring.advanceOverlap(to: now)
+        configuration.tls?.cluster?.isRemoved = core.isRemoved
         guard !environment.isStopping else { return }
         if gate.acceptsSecret { updateMemberKeys() }
         guard let revocation = dueRevocation else {
