@@ -24,7 +24,7 @@ import Testing
             Set(shared.map { String($0.pattern.split(separator: "/").first ?? "") }) == [
                 "alerts.yaml", "audit", "auth", "clock", "dashboard.json", "detector", "doctor", "faults",
                 "gossip", "help", "info", "livez", "ns", "openapi.json", "placement", "problems", "spec",
-                "members", "startupz", "top", "version",
+                "members", "startupz", "top", "version", "ca", "join",
             ])
         #expect(shared.map(\.pattern).filter { $0.hasPrefix("/members") } == ["/members/{name}/check-stop"])
     }

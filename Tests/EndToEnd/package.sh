@@ -132,7 +132,7 @@ check "deb: it speaks HTTPS" within 10 quietly secure
 inside systemctl restart parley
 check "deb: with the secret, root logs in" quietly inside parley login --secret-file /srv/secret --endpoints 127.0.0.1:7071
 check "deb: and other clients are rejected" says 401 request --insecure https://127.0.0.1:7071/kv/greeting
-rm -r "$root/root/.config"
+inside sh -c 'rm -r ~/.config'
 cp "$WORK/settings" "$settings"
 inside systemctl restart parley
 within 10 quietly request http://127.0.0.1:7071/readyz

@@ -98,7 +98,7 @@ private func serve(
             (["fault", "partition", "n1", "--one-way", "--ttl", "1s"], "--one-way"),
             (["fault", "pause", "n1"], "--for"),
             (["barrier", "set", "b"], "--parties"), (["barrier", "set", "b", "--parties", "x"], "--parties"),
-            (["user", "invite", "ann"], "use one of list, show, set, grant-role, revoke-role, remove"),
+            (["user", "invite", "ann"], "use one of list, show, set, grant-role, revoke-role, suspend"),
             (["lst"], "did you mean list?"), (["task", "lsit"], "did you mean list?"),
             (["events", "publsh", "a"], "did you mean publish?"), (["guardian", "x"], "is internal"),
             (["lease", "hold", "--ttl", "5s", "--put", "k"], "key=value"),
