@@ -63,6 +63,16 @@ same "what comes is told at once" '"new"' "$(jq -c .name "$WORK/followed")"
 export PARLEY_AUTH_TOKEN=$root
 check "the command line shows a table" eval '"$PARLEY_BIN" audit --table --user root --max 3 --endpoints "$a" | grep "PUT .*/kv/{key...} *new" >/dev/null'
 same "another node says who changed a key" root "$("$PARLEY_BIN" audit --key new --json --endpoints "$(url 2)" | jq -r '.items[].user')"
+warnings() { { "$PARLEY_BIN" audit --key new --json --endpoints "$a" >/dev/null; } 2>&1; }
+no_output "without a warning" warnings
+json "${R[@]}" "$a/kv" -H 'Content-Type: application/x-ndjson' -d '{"key":"new","value":"1"}' >/dev/null
+no_output "also after an import" warnings
+json "${R[@]}" -X PUT "$(url 2)/kv/new" -d 2 >/dev/null
+end TERM 2
+start 2 --cluster-key-file "$WORK/key"
+wait_ready
+check "but with one once a restart has lost the last change" \
+    says "no record has the key's last change" warnings
 "$PARLEY_BIN" audit --follow --key followed --endpoints "$a" >"$WORK/lines" & following=$!
 for i in 2 1; do
     json "${R[@]}" -X PUT "$(url "$i")/kv/followed" -d 1 >/dev/null

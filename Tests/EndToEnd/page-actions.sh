@@ -72,6 +72,7 @@ press Delete
 send PUT /kv/b -d newer
 sees "a change of the key withdraws the confirmation" 'text("#value") === "newer" && !text("main").includes("Yes, delete")'
 sees "a key shows who changed it" 'text("#changed-by").includes("PUT /kv/") && text("#changed-by").includes("Records before")'
+sees "and calls a complete list nothing else" '!text("#changed-by").includes("Incomplete")'
 seq 2500 | jq -c '{key: "filler/\(.)", value: ""}' | send POST /kv -H 'Content-Type: application/x-ndjson' --data-binary @-
 send PUT /kv/service/Billing -d '{"id":12345678901234567890,"s":"<i>,\"{","e":[]}'
 fill '[type=search]' billing

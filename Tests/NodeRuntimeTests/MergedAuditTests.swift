@@ -96,6 +96,18 @@ private struct Member {
         #expect(users(try list("key=a/b&ns=orders")).isEmpty)
     }
 
+    @Test func `a key selects the creation, restore and deletion of its namespace`() throws {
+        first.record(.put, "/ns/orders", by: "create", at: 1, status: 201)
+        first.record(.put, "/ns/orders", by: "settings", at: 2)
+        first.record(.post, "/ns/orders/restore?dry_run", by: "trial", at: 3)
+        second.record(.post, "/ns/orders.1/restore", by: "restore", at: 4, status: 202)
+        first.record(.delete, "/ns/orders", by: "unconfirmed", at: 5, status: 400)
+        first.record(.delete, "/ns/orders?confirm=orders", by: "delete", at: 6)
+        first.record(.put, "/ns/other", by: "other", at: 7, status: 201)
+        #expect(users(try list("key=a&ns=orders")) == ["create", "restore", "delete"])
+        #expect(users(try list("key=a&ns=default")).isEmpty)
+    }
+
     @Test func `a node says from when it has all records`() throws {
         for time in Int64(1)...5_010 { second.record(.put, "/kv/b", by: "zoe", at: time) }
         let nodes = try list("key=a")["nodes"]

@@ -93,11 +93,11 @@ struct Table {
 }
 
 /// Reads a list, and prints it as a table or as JSON. `maxItems` is the limit of a request without pages.
-func list(
+@discardableResult func list(
     _ request: ParleyRequest, as table: Table, _ output: TableOptions, _ connection: ClientOptions,
     page: PageOptions? = nil, maxItems: (count: Int, option: String)? = nil,
     waiting: Instant.TimeAmount = .zero, footer: (Listing) -> String = { _ in "" }
-) throws(CommandFailure) {
+) throws(CommandFailure) -> Listing {
     var client: ClusterClient<CurlTransport> = try connection.client(waiting: waiting)
     let listing: Listing = try Listing(request, as: table, page, from: &client)
     if !connection.json, output.table || Terminal.isInteractive {
@@ -116,6 +116,7 @@ func list(
         let shown: String = formatCount(maxItems.count, table.noun)
         printWarning("only \(shown) shown, and more may exist: raise \(maxItems.option)")
     }
+    return listing
 }
 
 extension Table {

@@ -43,8 +43,12 @@ struct AuditSubcommand: ParsableCommand {
         var page: ParleyRequest = request
         page.query += queryItems(("max", max.map { "\($0)" }))
         guard follow else {
-            return try list(
+            // The key is read first, so that a concurrent write does not look unrecorded.
+            let state: ParleyResponse? = try user == nil ? key.flatMap(state(of:)) : nil
+            let listing: Listing = try list(
                 page, as: .audit, output, connection, maxItems: (max ?? 100, "--max"), footer: Self.coverage)
+            if key != nil, user == nil, let gap = Self.gap(in: listing, state) { printWarning(gap) }
+            return
         }
         var poller: LongPoller = try LongPoller(connection)
         var missing: [String] = []
@@ -61,6 +65,33 @@ struct AuditSubcommand: ParsableCommand {
             page.query = request.query + queryItems(("max", "1000"), ("cursor", cursor))
             if json["more"] == nil { usleep(Self.pollMicroseconds) }
         }
+    }
+
+    private func state(of key: String) throws -> ParleyResponse? {
+        var client: ClusterClient<CurlTransport> = try connection.client()
+        return try? client.perform(ParleyRequest("GET", ParleyRequest.keyPath(Array(key.utf8))))
+    }
+
+    /// Says so if the records do not account for the key's current state. The console has the same rule.
+    private static func gap(in listing: Listing, _ state: ParleyResponse?) -> String? {
+        let records: [JSONValue] = listing.items
+        let isRestored: Bool = records.last?.text("route")?.hasPrefix("/ns/{namespace}/") == true
+        if state?.status == 404 {
+            guard let last = records.last, last.text("method") != "DELETE",
+                last.text("route")?.hasPrefix("/ns/") != true
+            else { return nil }
+            return "the key is gone: unless the last request deleted it, it has expired, or the list lacks "
+                + "its deletion"
+        }
+        guard let revision = state?.header("etag").flatMap({ UInt64($0.filter(\.isNumber)) }) else {
+            return "the list may lack the last change: the key can't be read to check that"
+        }
+        let revisions: [UInt64] = records.map { $0["revision"]?.unsigned ?? 0 }
+        guard isRestored ? !revisions.contains(revision) : revisions.last ?? 0 < revision else { return nil }
+        let removed: [String] = listing["removed"]?.elements?.compactMap(\.string) ?? []
+        return "the list is incomplete: no record has the key's last change, at revision \(revision); "
+            + "a node loses its records when it restarts or is removed"
+            + (removed.isEmpty ? "" : " (removed: \(removed.suffix(5).joined(separator: ", ")))")
     }
 
     /// Says how far back the records of every node reach.

@@ -123,9 +123,10 @@ struct InboxSubcommand: ParsableCommand {
         }
         if take || follow { request.query.append(("ack", "auto")) }
         guard follow else {
-            return try list(
+            try list(
                 request, as: .inbox, output, connection, maxItems: (max ?? 10, "--max"),
                 waiting: .seconds(600))
+            return
         }
         var poller = try LongPoller(
             connection, wait: wait.flatMap { DurationArgument(argument: $0) }?.span ?? LongPoller.wait)

@@ -49,8 +49,19 @@ final class ImportHandler: EnvironmentAccess {
                 importing.plan.record(.failed(.outcomeUnknown))
             } else if let outcome {
                 importing.plan.record(outcome)
+                if case .outcome(let result) = outcome, let revision = Self.revision(of: result) {
+                    inFlight[importing.handle]?.audited.details.revision = revision.rawValue
+                }
             }
             perform(importing)
+        }
+    }
+
+    private static func revision(of outcome: Outcome) -> Revision? {
+        switch outcome {
+        case .batch(_, let revision): revision
+        case .put(let put): put.revision
+        default: outcome.output(KeyOperationResults.self)?.entries.first?.row.modRevision
         }
     }
 

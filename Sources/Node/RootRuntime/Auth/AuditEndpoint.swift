@@ -6,6 +6,7 @@ import NodeSettings
 import PeerTransport
 import Primitives
 import ReplicaRuntime
+import Store
 
 /// Serves `/audit`: lists from the records in all members' memory, and streams from this node's.
 final class AuditEndpoint: LoopComponent {
@@ -74,6 +75,7 @@ final class AuditEndpoint: LoopComponent {
         var query: Query = Query(
             handle: handle, deadline: now + Self.timeout,
             list: MergedAudit(plan, limit: limit, nodes: [name] + peers.map(\.name)))
+        query.list.removed = services.core.keyspace.memberList.all.filter { $0.role == .leaver }.map(\.name)
         query.list.add(page(for: query.list.request(to: name)), from: name)
         for peer in peers where !services.shared.isPartitioned(memberList.localID, from: peer.id) {
             lastNumber += 1

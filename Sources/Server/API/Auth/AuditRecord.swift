@@ -147,12 +147,26 @@ public struct AuditRecord: Sendable {
 
     package func matches(_ query: AuditQuery) -> Bool {
         func base(_ name: String?) -> String { Namespace.split(name ?? Namespace.defaultName).namespace }
+        let replaced: String? = query.key == nil ? nil : replacedNamespace
         guard query.user == nil || query.user == principal?.user,
-            query.namespace == nil || base(query.namespace) == base(namespace)
+            query.namespace == nil || base(query.namespace) == base(replaced ?? namespace)
         else { return false }
         guard let key = query.key else { return true }
         let hasFailed: Bool = 300..<500 ~= status ?? 0 || problem?.entry.applied == .no
-        return !hasFailed && !changedNothing && !isAbridged && request.mayChange(key)
+        return !hasFailed && !changedNothing && !isAbridged && (replaced != nil || request.mayChange(key))
+    }
+
+    /// The namespace that the request creates, deletes, restores or recovers, which affects all its keys.
+    private var replacedNamespace: String? {
+        switch request.route?.entry.name {
+        case "deleteNamespace": break
+        // 200 is the response to a dry run, and to a change of settings.
+        case "putNamespace", "restoreNamespace", "recoverNamespace": if status == 200 { return nil }
+        default: return nil
+        }
+        let parts: [ArraySlice<UInt8>] = request.path.split(separator: UInt8(ascii: "/"))
+        return parts.drop { !$0.elementsEqual("ns".utf8) }.dropFirst().first
+            .flatMap { PercentEncoding.decode($0) }.map { String(decoding: $0, as: UTF8.self) }
     }
 
     package mutating func abridge() {

@@ -129,6 +129,8 @@ package struct MergedAudit {
     private var entries: [Entry] = []
     private var hasMore: Bool = false
     private var hasMissed: Bool = false
+    /// The names of former members, whose records have left with them.
+    package var removed: [String] = []
 
     package init(_ plan: AuditPlan, limit: Int, nodes: [String]) {
         self.plan = plan
@@ -239,6 +241,7 @@ package struct MergedAudit {
                 json.endObject()
             }
             json.endArray()
+            if !removed.isEmpty { json.field("removed", removed) }
             json.field("cursor", cursor)
             if hasMore { json.field("more", true) }
             if hasMissed { json.field("missed", true) }

@@ -64,8 +64,27 @@ export async function loadChanges(key) {
     return ask(path(`/audit?key=${key}`, { ns: selectedNamespace ?? "default", max: maxChanges }));
 }
 
+/**
+ * Says so if the records do not account for the key's current state, as `parley audit --key` does.
+ * @param {Record<string, any>[]} records
+ * @param {number | undefined} revision The key's, if it exists.
+ */
+function gap(records, revision) {
+    const last = records.at(-1);
+    const isNamespace = last?.route?.startsWith("/ns/");
+    if (revision === undefined) {
+        if (!last || last.method === "DELETE" || isNamespace) return null;
+        return h("p.hint", "Unless the newest request deleted the key, it has expired, or a record is gone.");
+    }
+    const isRecorded = last?.route?.startsWith("/ns/{namespace}/")
+        ? records.some((record) => record.revision === revision)
+        : last?.revision >= revision;
+    const text = `Incomplete: no record has the last change, at revision ${revision}.`;
+    return isRecorded ? null : h("p.problem", { role: "status" }, text);
+}
+
 /** Shows the result of `loadChanges`, or its refusal. */
-export const drawChanges = (changes) =>
+export const drawChanges = (changes, revision) =>
     h(
         "section",
         { "aria-labelledby": "authors", id: "changed-by" },
@@ -73,6 +92,7 @@ export const drawChanges = (changes) =>
         changes instanceof Refusal
             ? h("p.problem", changes.message)
             : [
+                  gap(changes.items, revision),
                   smallTable(
                       ["User", "Time", "Revision", "Request", "Node"],
                       [...changes.items].reverse(),

@@ -164,6 +164,7 @@ function changes(redraw) {
         const loaded = await loadChanges(mine.path).catch((refusal) => refusal);
         if (key !== mine || revision !== mine.item?.revision) return;
         mine.changes = loaded;
+        mine.changesRevision = revision;
         redraw();
         // The node that serves a write may record it after this node has applied it.
         const isBehind = loaded && loaded.items?.at(-1)?.revision !== revision;
@@ -171,7 +172,7 @@ function changes(redraw) {
     }
     if (!mine.areChangesCurrent) load(true);
     mine.areChangesCurrent = true;
-    return mine.changes && drawChanges(mine.changes);
+    return mine.changes && drawChanges(mine.changes, mine.changesRevision);
 }
 
 function about(item) {
