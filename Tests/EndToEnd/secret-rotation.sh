@@ -48,7 +48,8 @@ for i in $NODES; do check "n$i removes the old secret" deploy "$i" new; done
 stop_load "the rotation"
 
 same "the old login has ended" 401 "$(put_as_old 2)"
-same "it has changed nothing" 1 "$("$PARLEY_BIN" get a)"
+check "the old secret no longer logs in" exits_with 1 log_in old
+same "neither has changed the key or the current login" 1 "$("$PARLEY_BIN" get a)"
 check "the old CA no longer verifies a node" exits_with 60 curl -s --cacert old.crt "$(url 1)/livez"
 check "the doctor is quiet" within 15 has_findings 'certificate|secret' 0
 check "the host without the secret has followed" "$PARLEY_BIN" put a 3 --context secret --endpoints "$(url 4)"

@@ -141,12 +141,12 @@ private func verifiedAuthorities(at urls: [String], pinned: [String], within tim
 
 extension ClientContext {
     /// Fetches and verifies the cluster's CAs, and stores them in the context's directory.
-    @discardableResult mutating func fetchAuthorities(pinned: [String], within timeout: Instant.TimeAmount)
-        throws(CommandFailure) -> [UInt8]
-    {
+    @discardableResult mutating func fetchAuthorities(
+        pinned: [String], within timeout: Instant.TimeAmount, to path: String? = nil
+    ) throws(CommandFailure) -> [UInt8] {
         let urls: [String] = try secureURLs(settings[.endpoints] ?? localEndpoint)
         let pem: [UInt8] = try verifiedAuthorities(at: urls, pinned: pinned, within: timeout)
-        try write(pem, to: authoritiesFile)
+        try write(pem, to: path ?? authoritiesFile)
         settings[.endpoints] = urls.joined(separator: ",")
         settings[.ca] = authoritiesFile
         return pem

@@ -23,12 +23,13 @@ extension LoginSubcommand {
             connection.timeout = DurationArgument(Self.startTimeout)
         }
         let context: ClientContext = try prepareContext(pinned: [secret.fingerprints[0]])
+        defer { discardDrafts(of: context) }
         let pair: KeyPair = try withTLSErrors { () throws(TLSError) in
             try secret.makeAdministratorKeyPair(validFor: Int(lifetime.milliseconds / 1_000))
         }
-        try context.write(pair.certificate + pair.key, to: context.certificateFile)
+        try context.write(pair.certificate + pair.key, to: draft(of: context.certificateFile))
         for variable in ["PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY"] {
-            setenv(variable, cString(context.certificateFile), 1)
+            setenv(variable, cString(draft(of: context.certificateFile)), 1)
         }
         var client: ClusterClient<CurlTransport> = try connection.client(
             Environment.process.withoutCredentials.without("PARLEY_NS"), tokenFile: nil)
@@ -36,7 +37,6 @@ extension LoginSubcommand {
         do throws(ClientError) {
             response = try Self.identify(&client)
         } catch {
-            unlink(cString(context.certificateFile))
             guard case .refused(let problem) = error, problem.status == 401 else {
                 throw CommandFailure(error)
             }
@@ -45,6 +45,7 @@ extension LoginSubcommand {
                 "the cluster rejects the first secret in \(path): it has been rotated out, or this machine's "
                     + "clock is wrong")
         }
+        try adoptDraft(of: context.certificateFile)
         unlink(cString(context.loginFile))
         try select(context)
         guard !connection.json else { return printResponse(response.body) }
@@ -71,13 +72,28 @@ extension LoginSubcommand {
     func prepareContext(pinned: [String]) throws(CommandFailure) -> ClientContext {
         var context: ClientContext = try connection.contextToSave()
         try context.fetchAuthorities(
-            pinned: pinned, within: try Environment.process.requestTimeout(connection.timeout))
+            pinned: pinned, within: try Environment.process.requestTimeout(connection.timeout),
+            to: draft(of: context.authoritiesFile))
         connection.endpoints = context.settings[.endpoints]
-        setenv("PARLEY_CA", cString(context.authoritiesFile), 1)
+        setenv("PARLEY_CA", cString(draft(of: context.authoritiesFile)), 1)
         return context
     }
 
+    /// A context's files are replaced only once the login has succeeded, so that a failure keeps the old one.
+    private func draft(of path: String) -> String { "\(path).\(getpid())" }
+
+    private func adoptDraft(of path: String) throws(CommandFailure) {
+        try withSystemErrors("cannot write \(path)") { () throws(SystemError) in
+            try Files.rename(draft(of: path), to: path)
+        }
+    }
+
+    func discardDrafts(of context: ClientContext) {
+        for path in [context.authoritiesFile, context.certificateFile] { unlink(cString(draft(of: path))) }
+    }
+
     func select(_ context: ClientContext) throws(CommandFailure) {
+        try adoptDraft(of: context.authoritiesFile)
         let store: ContextStore = ContextStore(.process)
         try store.save(context)
         try store.setCurrent(context.name)

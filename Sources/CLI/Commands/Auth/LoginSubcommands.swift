@@ -59,6 +59,7 @@ struct LoginSubcommand: ParsableCommand {
             return try logIn(savingTo: connection.tokenFile ?? Environment.process["PARLEY_TOKEN_FILE"])
         }
         let context: ClientContext = try prepareContext(pinned: [caFingerprint.text])
+        defer { discardDrafts(of: context) }
         try logIn(savingTo: connection.tokenFile ?? context.loginFile)
         try select(context)
     }
