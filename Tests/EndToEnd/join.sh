@@ -78,6 +78,8 @@ same "so is one for a wildcard" 422 "$(join_status "$(key_request n6/tls/node.ke
 same "and a large one" 413 "$(join_status "$(printf '{"name":"%020000d"}' 0)")"
 parley token create --join --replace n3 >voter-token
 check "a host does not replace a voter" refuses 'joins with --secret-file' n6 6 "${seed[@]}" --token-file voter-token --replace n3
+check "a host with a busy port does not join" says 'in use' \
+    timeout 40 "$PARLEY_BIN" serve --name n6 --data-dir n6 --listen "$(address 5)" "${seed[@]}" --token-file join-token
 same "none of these has changed the members" "n1 n2 n3 n4 n5" "$(names)"
 
 parley token revoke "$id" >/dev/null
@@ -97,6 +99,11 @@ run_host 5 1 --token-file join-token --replace n5
 check "a token for its replacement gives the name to a new node" await_ready 5
 same "the old key then gets none" 404 "$(renewal old5/tls/node.key)"
 check "that token works once" refuses 'may not replace' n6 6 "${seed[@]}" --token-file join-token --replace n5
+parley token create --join >join-token
+check "a host can fail after it has joined" refuses 'in use' n6 6 "${seed[@]}" --token-file join-token --listen-etcd "$(address 5)"
+parley token create --join --replace n6 >join-token
+run 6 --listen "$(address 7)" "${seed[@]}" --token-file join-token --replace n6
+check "and then replaces itself on another port" await_ready 7
 parley members remove n4 >/dev/null
 same "a removed node gets none" 404 "$(renewal n4/tls/node.key)"
 end_all

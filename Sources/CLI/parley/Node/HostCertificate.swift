@@ -33,7 +33,13 @@ struct HostCertificate: Sendable {
         self.configuration = configuration
         self.log = log
         directory = configuration.dataDirectory + "/tls"
-        if let saved = try Self.read("node.key", in: directory) {
+        // A key belongs to one member, so a node that replaces its own earlier attempt needs another.
+        var isTaken: Bool = false
+        if configuration.replaces != nil, !configuration.hasData {
+            let url: [UInt8] = Array(try configuration.peerURLForJoining().utf8)
+            isTaken = try Self.read("joined-url", in: directory) != url
+        }
+        if !isTaken, let saved = try Self.read("node.key", in: directory) {
             key = saved
             return
         }
@@ -52,13 +58,17 @@ struct HostCertificate: Sendable {
     /// Returns the certificate to start with. Joins the cluster if the node is new, and waits for a renewal
     /// if the saved certificate is of no use.
     func load(token: JoinToken?, replacing old: String?) throws(CommandFailure) -> ClusterCertificate {
-        let hasData: Bool = access(configuration.dataDirectory + "/identity", F_OK) == 0
+        let hasData: Bool = configuration.hasData
         let authorities: [UInt8]? = try Self.read("ca.crt", in: directory)
         if hasData, let authorities, let certificate = try Self.read("node.crt", in: directory),
             let saved = try? verified(certificate, authorities)
         {
             return saved
         }
+        // The cluster must not get a member that can't listen at its URL.
+        do throws(ListenError) {
+            if !hasData { _ = try TCPListener(on: configuration.listen) }
+        } catch { throw CommandFailure(.failure, error.description) }
         let pinned: [String] =
             try authorities.map { pem throws(CommandFailure) in
                 try fingerprints(in: pem, source: directory + "/ca.crt")
@@ -72,6 +82,7 @@ struct HostCertificate: Sendable {
             if let issued = try request(from: node, pinned: pinned) { return issued }
             // A token that is still valid must not undo a removal.
             guard !hasData, let token else { throw Self.removal }
+            try write(Array(try configuration.peerURLForJoining().utf8), to: "joined-url")
             try token.join(
                 through: node, as: .host, replacing: old, publicKey: publicKey, configuration,
                 mayHaveJoined: &mayHaveJoined)
@@ -210,4 +221,8 @@ struct HostCertificate: Sendable {
     {
         do throws(TLSError) { return try body() } catch { throw CommandFailure(.failure, error.description) }
     }
+}
+
+extension NodeConfiguration {
+    fileprivate var hasData: Bool { access(dataDirectory + "/identity", F_OK) == 0 }
 }
