@@ -35,7 +35,7 @@ call_as_leader() {
 check "if it is called as a member, it neither follows nor starts a new cluster" within 20 call_as_leader
 end KILL 5
 
-run 1 --secret-file secret --cluster "$members" --allow-host parley.example
+run 1 --secret-file secret --cluster "$members" --allow-host parley.example --listen-etcd "$(address 7)"
 check "a node without data listens" within 20 get -o /dev/null "$(url 1)/livez" 2>/dev/null
 for path in cluster secret messages; do
     same "and refuses a stranger at /peer/$path" 403 "$(status "$(url 1)/peer/$path")"
@@ -45,7 +45,7 @@ run 3 --secret-file secret --cluster "$members"
 await_ready 1 2 3
 same "an anonymous client is refused" 401 "$(status "$(url 1)/kv/a")"
 same "nobody can create the first user" 409 "$(status -X POST "$(url 1)/auth/bootstrap")"
-check "plain HTTP is refused" says 'TLS' curl -s "http://$(address 1)/kv/a"
+check "plain HTTP is refused" says 'use https://' curl -s "http://$(address 1)/kv/a"
 check "the certificate covers --allow-host" \
     get -o /dev/null --resolve "parley.example:$PORT:127.0.0.1" "https://parley.example:$PORT/livez"
 log_in secret
@@ -58,6 +58,11 @@ publish other <secret
 check "the right secret admits it without a restart" await_ready 3
 check "the doctor finds no fault with short-lived certificates" has_findings 'certificate|secret' 0
 check "authentication stays enabled" says 'keeps authentication' "$PARLEY_BIN" auth disable
+check "also for etcd's clients" says 'keeps authentication' \
+    curl -s -H "Authorization: $("$PARLEY_BIN" token create --user root)" -d '{}' "$(url 7)/v3/auth/disable"
+"$PARLEY_BIN" user set dan --password <password >/dev/null
+"$PARLEY_BIN" user suspend dan >/dev/null
+check "a suspended user's password is refused with the cause" says 'the user was suspended' "$PARLEY_BIN" login dan <password
 
 check "the secret's login gets no token that would outlast it" says 'would outlast' \
     curl -s -X POST --cert "$(find config -name login.pem)" "$(url 1)/auth/login"

@@ -38,7 +38,7 @@ package struct TransportPolicy: Sendable {
 
         package var explanation: String {
             switch self {
-            case .unencrypted: "The node was started with --tls-cert, and the request did not use TLS."
+            case .unencrypted: "The node requires TLS: use https:// in its URL."
             case .noCertificate:
                 "The node was started with --tls-client-ca, and the client presented no certificate. Pass "
                     + "--client-cert and --client-key to parley, or --cert and --key to curl."

@@ -55,10 +55,16 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
         then: @escaping (Result<Outcome, EtcdError>) -> Void
     ) {
         var operation = operation
-        if !isNamespace, let action = operation.action, type(of: action) == ChangeMembers.self {
-            handle.quorum.addUnreachableMembers(to: &operation)
-            guard handle.quorum.quorumRisk(in: operation) == nil else {
-                return then(.failure(.unhealthy))
+        if !isNamespace, let action = operation.action {
+            if type(of: action) == ChangeMembers.self {
+                handle.quorum.addUnreachableMembers(to: &operation)
+                guard handle.quorum.quorumRisk(in: operation) == nil else {
+                    return then(.failure(.unhealthy))
+                }
+            } else if type(of: action) == EditAccess.self,
+                let reason = environment.configuration.refusal(ofDisabling: action)
+            {
+                return then(.failure(EtcdError(.permissionDenied, reason)))
             }
         }
         wake()

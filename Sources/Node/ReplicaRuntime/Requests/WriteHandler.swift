@@ -186,9 +186,7 @@ package final class WriteHandler: LoopComponent {
 
     /// Returns why a change of access would undo what the cluster's secret promises, if it would.
     private func conflictWithSecret(_ action: any Action, on handle: RequestHandle) -> String? {
-        if (action as? SetAccessEnabled)?.isEnabled == false, configuration.keepsAuthentication {
-            return "a cluster with a secret keeps authentication enabled"
-        }
+        if let reason = configuration.refusal(ofDisabling: action) { return reason }
         guard (action as? CreateToken)?.token.isLogin == true,
             inFlight[handle]?.principal?.token == SecretHolder.tokenID
         else { return nil }

@@ -56,7 +56,7 @@ final class AuthBootstrapper: LoopComponent {
         let wasSettled: Bool = isSettled
         isSettled = missing == nil && (access.isEnabled || !enables)
         if isSettled {
-            // A restore or an etcd client may disable authentication again.
+            // A restore, or a node that still has --allow-insecure, may disable authentication again.
             nextCheck = configuration.tls?.cluster == nil ? .never : now + Self.recheckInterval
             return
         }

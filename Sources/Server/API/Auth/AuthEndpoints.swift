@@ -384,7 +384,7 @@ extension HTTPAPI {
                 .with("action", .text(permission.word)).with("resource", .text(shown))
         case .unknownPrincipal:
             return Problem(
-                .unauthenticated, "the token has expired or was revoked, or its user was deleted or suspended"
+                .unauthenticated, "the user was suspended or deleted, or the login has expired or was revoked"
             )
         case .passwordNotAllowed:
             return Problem(
