@@ -34,6 +34,7 @@ done
 check "so does an issuer's empty token" refuses "is empty" --issuer-token-file https://issuer.test=empty
 PARLEY_TLS_CLIENT_CA='' check "an empty variable" refuses "PARLEY_TLS_CLIENT_CA is empty"
 PARLEY_SECRET_FLIE=secret check "and a misspelt one" refuses "did you mean PARLEY_SECRET_FILE"
+PARLEY_SECRET=text check "and one without its suffix" refuses "did you mean PARLEY_SECRET_FILE"
 
 up --allow-insecure
 parley put a 1 >/dev/null

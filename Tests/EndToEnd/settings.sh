@@ -63,6 +63,8 @@ wait_ready
 same "a data directory of an earlier release is closed at start" "750 " "$(stat -c %a n1) $(open_to_others n1)"
 
 # Secrets as people save them.
+echo 'quotas: {q/: {max_bytes: 1MiB}}' >"$WORK/quota.yaml"
+check "a dry run names what needs an administrator" says 'quota.*needs an administrator' parley apply -f "$WORK/quota.yaml" --dry-run
 root=$(printf '\xef\xbb\xbfroot password\r\n' | parley auth bootstrap --password)
 PARLEY_AUTH_TOKEN=$root parley auth enable >/dev/null
 printf '%s \n   \n' "$root" >spaces

@@ -70,6 +70,7 @@ package struct ApplyRun {
 
     private func cascades(of change: Change) -> [String] { (plan.cascades[change.id] ?? []).map(\.text) }
 
+    package func checkAdministrator() throws { try plan.checkAdministrator() }
     package func checkPermissions() throws { try plan.checkPermissions() }
 
     package func write() throws {

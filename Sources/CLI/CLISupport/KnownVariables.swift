@@ -69,6 +69,7 @@ package enum KnownVariables {
     private static func suggestion(for name: String, among settings: [String]) -> String? {
         let arguments = name.split(separator: "_").dropFirst()
         if let synonym = synonyms[arguments.joined(separator: "_")] { return prefix + synonym }
+        if settings.contains(name + "_FILE") { return name + "_FILE" }
         // Suggest settings whose names have the same words, or differ by one extra or missing word. This
         // catches mistakes such as PARLEY_CLUSTER_KEY and PARLEY_TLS_CERT_FILE.
         let similar = settings.filter { setting in

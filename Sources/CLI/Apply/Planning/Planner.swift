@@ -332,14 +332,19 @@ struct Planner {
         }
     }
 
+    /// Throws if a change needs an administrator, and the cluster has none.
+    func checkAdministrator() throws {
+        guard let id = changes.map(\.id).first(where: { $0.kind == .quota || Kind.access.contains($0.kind) }),
+            try cluster.get("/auth", tolerating: [Status.unauthorized])?.body["has_administrator"]?.text
+                == "false"
+        else { return }
+        throw CommandFailure(
+            .failure, "the \(id) needs an administrator, and there is none yet: run parley auth bootstrap")
+    }
+
     /// Throws if the caller lacks the permission for a step, so that none of them is made.
     func checkPermissions() throws {
         let auth: Tree? = try cluster.get("/auth", tolerating: [Status.unauthorized])?.body
-        if auth?["has_administrator"]?.text == "false",
-            changes.contains(where: { $0.id.kind == .quota || Kind.access.contains($0.id.kind) })
-        {
-            throw CommandFailure(.failure, "there is no administrator yet: run parley auth bootstrap")
-        }
         if let change = changes.first(where: { $0.id.kind == .issuer && $0.action != .delete }),
             try cluster.get("/auth/whoami")?.body["token"]?["binding"] != nil
         {

@@ -65,6 +65,7 @@ struct ApplyCommand: ParsableCommand {
         if exitCode, run.hasChanges {
             throw CommandFailure(.preconditionFailed, "the cluster differs from the files")
         }
+        try run.checkAdministrator()
         guard !dryRun else { return }
         try run.checkPermissions()
         if let unconfirmed {
