@@ -260,10 +260,21 @@ import Testing
         _ = copy.apply(.act(MirrorAccess(from: store.keyspace.access, to: copy.keyspace.access, in: "team")))
         #expect(copy.keyspace.access.users.keys.sorted() == ["root"])
         var restored: Keyspace = before
-        _ = restored.keepRevocations(of: store.keyspace.access)
+        _ = restored.keepRevocations(of: store.keyspace)
         #expect(restored.access.isSuspended("two"))
         suspend("two", false)
         #expect(run(PutRole { $0.role = "r" }, by: "two") == nil)
+    }
+
+    @Test mutating func `a suspension outlasts a restore to before the first login, and a new URL`() {
+        var restored: Keyspace = store.keyspace
+        logIn("ann", ["ops"])
+        #expect(suspend("ann") == nil)
+        let move = PutIssuer { ($0.issuer.name, $0.issuer.url) = ("idp", "https://other.test") }
+        #expect(run(move) == .identity(.mustResumeFirst, name: "ann"))
+        _ = restored.keepRevocations(of: store.keyspace)
+        store.keyspace = restored
+        #expect(restored.access.isSuspended("ann") && logIn("ann", ["ops"]) != nil)
     }
 
     @Test mutating func `a relinked user belongs to its new subject`() throws {

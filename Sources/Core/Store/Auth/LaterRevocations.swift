@@ -6,8 +6,8 @@ extension Keyspace {
     ///
     /// Members agree on the result even if they have read different amounts of the log, unless a credential
     /// has ended in between.
-    package mutating func keepRevocations(of later: Access) -> [String] {
-        let earlier: Access = access
+    package mutating func keepRevocations(of state: Keyspace) -> [String] {
+        let (earlier, later): (Access, Access) = (access, state.access)
         var removed: [String] = []
         for user in earlier.users.values.sorted(by: { $0.name < $1.name }) {
             guard let current = later.users[user.name], current.createdAt == user.createdAt,
@@ -23,6 +23,7 @@ extension Keyspace {
             }
             if current.password != user.password { setUser(user.name) { $0.password = current.password } }
         }
+        if rules.tracksSubjects { keepBarredSubjects(of: state) }
         keepSuspensions(of: later)
         let missing: [AccessToken] = earlier.tokens.values.filter { later.tokens[$0.id] == nil }
         revokeTokens(missing.map(\.id).sorted())
@@ -39,6 +40,23 @@ extension Keyspace {
         }
         if !removed.isEmpty || !missing.isEmpty || access.users != earlier.users { recordAccessChange() }
         return removed
+    }
+
+    /// A person whose first login came later could otherwise log in, although suspended or removed since.
+    private mutating func keepBarredSubjects(of later: Keyspace) {
+        for name in later.access.suspensions.keys.sorted() where access.users[name] == nil {
+            guard var user = later.boundUser(name), access.identities.issuers[user.issuer] != nil else {
+                continue
+            }
+            user.bindings = []
+            setUser(name) { $0.roles = [] }
+            set(user)
+        }
+        for row in later.coordination.keys(RowKey(.subjectCutoff))
+        where access.identities.issuers[row.firstName] != nil {
+            let cutoffs: [UInt64?] = [coordination.value(row), later.coordination.value(row)]
+            coordination.set(row, cutoffs.compactMap(\.self).max() ?? 0)
+        }
     }
 
     private mutating func keepSuspensions(of later: Access) {

@@ -187,7 +187,7 @@ public enum RowKind: UInt8, Sendable {
 
     /// A namespace, keyed by name.
     case namespace = 121
-    /// The name of a deleted namespace.
+    /// The name of a deleted namespace; from level 6 with the time of its creation.
     case deletedNamespace = 122
     /// The highest Raft group ID ever assigned; a single row.
     case lastGroup = 123

@@ -129,7 +129,7 @@ private struct LocationRestore {
             let end: RestoreTime = try RestorableSpan(of: history, in: index.files).nearest(to: .latest)
             let files: StoreSelection = try StoreSelection(history, at: end, in: index.files)
             let latest: Keyspace = try files.load(progress: { _ in true }).keyspace
-            if latest.appliedIndex > root.keyspace.appliedIndex { root.keepRevocations(of: latest.access) }
+            if latest.appliedIndex > root.keyspace.appliedIndex { root.keepRevocations(of: latest) }
         } catch {
             // Damage after the time may be why it was chosen.
             guard error.affectsOneFile else { throw error }

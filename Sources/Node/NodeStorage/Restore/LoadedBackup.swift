@@ -65,7 +65,7 @@ package struct LoadedBackup {
     }
 
     /// Keeps the credentials invalid that have ended between this state and `later`.
-    mutating func keepRevocations(of later: Access) {
+    mutating func keepRevocations(of later: Keyspace) {
         let hadAdministrator: Bool = keyspace.access.hasPermanentAdministrator
         let removed: [String] = keyspace.keepRevocations(of: later)
         if !removed.isEmpty {
@@ -81,8 +81,8 @@ package struct LoadedBackup {
                 + "parley recover DIRECTORY --administrator \(name)")
     }
 
-    /// Returns the users and tokens at the end of the incremental files that follow this single file.
-    func latestAccess(after path: String, changes: String?, identities: [AgeIdentity]) -> Access {
+    /// Returns the state at the end of the incremental files that follow this single file.
+    func latestState(after path: String, changes: String?, identities: [AgeIdentity]) -> Keyspace {
         let location: BackupLocation = BackupLocation(path)
         var latest: Keyspace = keyspace
         // A failure leaves the state where the usable files end, which may be why a time was chosen.
@@ -90,7 +90,7 @@ package struct LoadedBackup {
             after: header, of: keyspace.historyID, named: location.name, in: changes ?? location.directory,
             identities: identities
         ).replay(on: &latest, to: .latest, assumesIdle: true)
-        return latest.access
+        return latest
     }
 
     mutating func warnOfEnd(at time: WallTime) {

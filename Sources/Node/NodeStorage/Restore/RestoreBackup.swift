@@ -88,7 +88,7 @@ package func restoreBackup(
             try root.move(to: point, from: path, changes: options.changes, completeUntil: reader.archivedAt)
             if options.time ?? .latest != .latest, root.keyspace.access.isBootstrapped {
                 root.keepRevocations(
-                    of: root.latestAccess(after: path, changes: options.changes, identities: identities))
+                    of: root.latestState(after: path, changes: options.changes, identities: identities))
             }
             var namespaces: NamespaceRestore = try NamespaceRestore(&root, options, configuration, memberList)
             try namespaces.place(&root)

@@ -50,6 +50,9 @@ package struct PutIssuer: AccessAction, AuthorizedAction {
         guard old != nil || state.access.identities.issuers.count < Limits.issuers else {
             throw .access(.identity(.tooManyIssuers, name: name))
         }
+        if let old, !issuer.isKnown(as: old.url) {
+            for user in state.boundUsers where user.issuer == name { try state.checkMayRemove(user.name) }
+        }
         try state.changeWithoutLockout { state in
             if let old {
                 if !issuer.covers(old) { state.revokeLogins(ofIssuer: name) }

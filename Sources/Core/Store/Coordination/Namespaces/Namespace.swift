@@ -220,9 +220,15 @@ extension Keyspace {
         for each in [name] + shards(of: name).map(\.name) {
             coordination.remove(OwnerLabel.row(.namespace, each))
         }
+        let createdAt: WallTime? = shards(of: name).map(\.createdAt).min()
         for shard in shards(of: name) { remove(shard) }
         removeRestoreJob(of: name)
         suspendGrants(on: name)
-        if !hasForgottenNamespaces { coordination.set(RowKey(.deletedNamespace, name)) }
+        guard !hasForgottenNamespaces else { return }
+        if let createdAt, rules.forgetsRemovedNames {
+            coordination.set(RowKey(.deletedNamespace, name), createdAt)
+        } else {
+            coordination.set(RowKey(.deletedNamespace, name))
+        }
     }
 }

@@ -45,6 +45,17 @@ extension Keyspace {
         if !roles.isEmpty { recordAccessChange() }
     }
 
+    /// Whether a job's backup is of the namespace that last had its name, and not of an earlier tenant's.
+    func restoresLatestHolderOfName(_ job: RestoreJob) -> Bool {
+        guard job.shards.allSatisfy({ Namespace.split($0.sourceName).namespace == job.name }),
+            let row = coordination.bytes(RowKey(.deletedNamespace, job.name))
+        else { return false }
+        // A deletion below level 6 has recorded no time of creation.
+        guard !row.isEmpty else { return true }
+        let createdAt: WallTime = Coordination.decode(row)
+        return job.shards.contains { $0.contents.time >= createdAt }
+    }
+
     /// Returns the suspended grants to their roles if the namespace is the deleted one again. Otherwise it
     /// drops them, and revokes the suspended tokens.
     mutating func settleGrants(on namespace: String, isRestored: Bool) {

@@ -171,8 +171,7 @@ package struct AdvanceRestore: Action, Equatable {
             for entry in entries { state.set(state.endingBrokenPin(of: entry, in: &job)) }
             // The old namespace may have had other shards than the new one.
             for old in state.namespaces() where job.replaced.contains(old.group) { state.remove(old) }
-            let source: String? = job.shards.first.map { Namespace.split($0.sourceName).namespace }
-            state.settleGrants(on: name, isRestored: source == name)
+            state.settleGrants(on: name, isRestored: state.restoresLatestHolderOfName(job))
             job.state = .copying
         case .skipUnreachable:
             for shard in job.shards { skipUnreachable(of: shard, &job, in: &state) }
