@@ -11,7 +11,8 @@ check "the cluster has agreed on its format level" within 30 supports_every_oper
 "$PARLEY_BIN" secret >"$WORK/secret"
 NODES=4 start 4 --secret-file "$WORK/secret" --allow-insecure
 "$PARLEY_BIN" login --secret-file "$WORK/secret" --endpoints "127.0.0.1:$((PORT + 3))" >/dev/null
-SECRET_ROOT_TOKEN=$("$PARLEY_BIN" token create --ttl 1h)
+make_root_token() { SECRET_ROOT_TOKEN=$("$PARLEY_BIN" token create --ttl 1h); }
+check "the node creates root, although authentication stays off" within 30 make_root_token
 PUBLIC_KEY=$(openssl ecparam -name prime256v1 -genkey | openssl pkey -pubout)
 export SECRET_ROOT_TOKEN PUBLIC_KEY
 check "every response matches the document" \

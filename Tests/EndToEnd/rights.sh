@@ -39,9 +39,11 @@ done < <(jq -rj '.paths[][] | objects | .["x-parley-right"] as $right | select($
     "\nheaders=(" + ((.headers // {}) | to_entries | map("\(.key): \(.value)" | @sh) | join(" ")) + ")",
     "\n" + (if has("body") then "body=" + (.body | @sh) else "unset body" end), "\u0001"' "$DOCUMENT")
 # These three also read a key, add a task and send a message, which the description says.
+# The next two name a sender, which needs its own permission.
 # A restore or recovery also needs the administration of its namespace, and a join token that of the cluster.
 same "$count requests with the right that each needs" \
     " incrementKey:permission_denied:read putSchedule:permission_denied:write stepParticipant:permission_denied:write\
+ sendMessageTo:permission_denied:acquire broadcast:permission_denied:acquire\
  restoreNamespace:permission_denied:admin cancelRestore:permission_denied:admin\
  uploadBackup:permission_denied:admin recoverNamespace:permission_denied:admin\
  makeJoinToken:permission_denied:admin" "$refused"

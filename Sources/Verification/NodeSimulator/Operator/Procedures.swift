@@ -31,11 +31,13 @@ final class Procedures {
         }
         admin.token = try await admin.require("POST /auth/bootstrap").json["token"]?.string
         cluster.adminToken = admin.token
-        let grants: [String] = ["*", "orders/*", "carts/*", "scratch/*", "ledger/*", "vault/*"].map {
+        let grants: [String] = ["*", "orders/*", "carts/*", "ledger/*", "vault/*"].map {
             #"{"resource":"\#($0)","actions":["read","write","watch","acquire"]}"#
         }
         try await admin.require("PUT /auth/roles/app", #"{"grants":[\#(grants.joined(separator: ","))]}"#)
-        try await admin.require("PUT /auth/users/app", #"{"roles":["app"],"password":"correct-horse"}"#)
+        try await admin.retry(NamespaceWorkload.grant)
+        try await admin.require(
+            "PUT /auth/users/app", #"{"roles":["app","scratch"],"password":"correct-horse"}"#)
         cluster.appToken = try await admin.require("POST /auth/tokens", #"{"user":"app"}"#).json["token"]?
             .string
         try await admin.require("PUT /auth?enabled=true")

@@ -4,6 +4,10 @@ import Simulator
 
 /// Creates and deletes a namespace under the same name.
 final class NamespaceWorkload: Workload {
+    /// Each deletion takes this grant out of its role.
+    static let grant: Request = Request(
+        "PUT /auth/roles/scratch", #"{"grants":[{"resource":"scratch/*","actions":["read","write"]}]}"#)
+
     private static let probes: Int = 20
 
     private static let maxLifetime: Instant.TimeAmount = .seconds(10)
@@ -27,6 +31,8 @@ final class NamespaceWorkload: Workload {
         try await change(Self.deletion, with: admin)
         guard !hasUnknownOutcome else { return }
         let deletedAt: Instant = scheduler.now
+        // Otherwise the probes would fail for lack of permission.
+        try await admin.retry(Self.grant)
         // A node that starts later must not serve the namespace, even for a moment.
         for machine in cluster.members where machine.server == nil {
             while cluster.members.contains(where: { $0 === machine }),
