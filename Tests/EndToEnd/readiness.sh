@@ -45,13 +45,12 @@ head -c 1000000 /dev/zero >"$WORK/value"
 parley put backlog v >/dev/null
 many 10 "$(url 1)/kv/backlog" -X PUT --data-binary "@$WORK/value"
 same "a deletion is pending while the only replica is down" 504 "$(status -X DELETE "$(url 1)/ns/cache?confirm=cache&timeout=1s")"
-parley ns create cache --nodes n1 >/dev/null
-get -m 30 -X POST "$(url 1)/ns/cache/locks/deploy/acquire?ttl=5m&timeout=20s" >/dev/null
+same "and its name is not free yet" 409 "$(status -X PUT "$(url 1)/ns/cache")"
 start 3
 for _ in $(seq 3000); do
     code=$(status -X POST "$(url 3)/ns/cache/locks/deploy/acquire?ttl=5m")
     case $code in 000 | 503) ;; *) break ;; esac
 done
-same "a restarted node does not grant a lock in its deleted copy" 409 "$code"
+same "a restarted node does not grant a lock in its deleted copy" 404 "$code"
 check "a lost group does not keep its node unready" wait_ready
 check "and the log names it" within 5 grep -q 'is ready, although .* replica of lost' "$WORK/n3.log"

@@ -21,6 +21,9 @@ import Testing
         firstBackup = try backUpCatalogue(at: 1)
         try create(shards: 2, at: 10)
         try log(DeleteNamespace { $0.name = "shop" }, at: 20)
+        for record in catalogue.deletedLocks() {
+            try log(ReportDeletedLocks(LockDelay(), hasData: true, for: record, from: member.id), at: 20)
+        }
         try create(shards: 1, at: 30)
         try log(DeleteNamespace { $0.name = "shop" }, at: 40)
         _ = try backUpCatalogue(at: 41)

@@ -25,6 +25,15 @@ struct Catalogue {
         return rejection
     }
 
+    /// Lets the nodes report that they have closed the replicas of deleted namespaces.
+    mutating func finishDeletions() {
+        for record in store.keyspace.deletedLocks() {
+            for node in record.awaitedNodes {
+                _ = run(ReportDeletedLocks(LockDelay(), hasData: true, for: record, from: node))
+            }
+        }
+    }
+
     mutating func create(_ name: String, replicas: Int? = nil, on nodes: [String]? = nil) {
         #expect(run(PutNamespace { ($0.name, $0.replicaCount, $0.nodes) = (name, replicas, nodes) }) == nil)
         settle(name)

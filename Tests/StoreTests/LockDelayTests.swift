@@ -86,6 +86,45 @@ extension LockFixture {
         #expect(scene.keyspace.assignment(of: "w", in: "g")?.partitions.count == 1)
     }
 
+    @Test(arguments: [0, 300]) func `tasks and partitions wait for the earlier namespace's workers`(
+        locks: Int
+    ) {
+        var (old, new) = (TimedStore(), TimedStore())
+        for number in 0..<locks {
+            _ = old.apply(.act(AcquireLock(LockRequest(LockID(.lock, "\(number)"), timeToLive: 100_000))))
+        }
+        old.make("g", 1)
+        old.join("g", "a")
+        _ = old.add()
+        #expect(old.claim().count == 1)
+        var delay = DelayLocks()
+        delay.delay = LockDelay(afterClosing: old.keyspace).narrowedToHolders()
+        _ = new.apply(.act(delay))
+        new.make("g", 1)
+        new.join("g", "b", for: 600_000)
+        _ = new.add()
+        new.advance(20_000)
+        #expect(new.claim().isEmpty && new.owners("g") == "->b")
+        new.advance(100_000)
+        #expect(new.claim().count == 1 && new.owners("g") == "b")
+    }
+
+    @Test mutating func `a closed namespace reports its other keys, and the delay of its own restore`() {
+        scene.apply(.act(GrantLease(LeaseSettings(id: "many", timeToLive: 60_000))))
+        for key in [lockKey, [1], [2]] {
+            scene.apply(
+                .leasedPut(key: key, value: [], guard: nil, returnPrevious: false, lease: .existing("many")))
+        }
+        var restored = LockFixture()
+        restored.restore(over: scene)
+        for closed in [scene, restored] {
+            var new = LockFixture()
+            new.keyspace.advanceCounters(byClock: 1_800_000_000_000, entropy: 1)
+            new.keyspace.start(LockDelay(afterClosing: closed.keyspace).narrowedToHolders())
+            #expect(new.keyspace.restoreDelay(ofKey: lockKey, lease: "") != nil)
+        }
+    }
+
     @Test mutating func `a store that has never had a lease grants locks at once`() {
         scene.restore(over: scene)
         #expect(scene.lock("a") == "has it")

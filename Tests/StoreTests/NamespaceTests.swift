@@ -106,6 +106,7 @@ import Testing
         catalogue.create("a")
         #expect(catalogue["a"]?.continuesCounters == false)
         _ = catalogue.run(DeleteNamespace { $0.name = "a" })
+        catalogue.finishDeletions()
         catalogue.store.keyspace = try catalogue.store.keyspace.restored()
         catalogue.create("a")
         var group = GuardedStore(isEnabled: false)

@@ -148,11 +148,13 @@ import Testing
     @Test mutating func `deleted locks await each group of their name, and expire`() throws {
         #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
         let first = try #require(keyspace.deletedLocks().first)
+        for node in [NodeID(3), NodeID(4)] {
+            #expect(
+                catalogue.run(ReportDeletedLocks(LockDelay(), hasData: true, for: first, from: node)) == nil)
+        }
         catalogue.create("orders", on: ["n1", "n2", "n3"])
-        #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
-        #expect(
-            catalogue.run(ReportDeletedLocks(LockDelay(), hasData: true, for: first, from: NodeID(3))) == nil)
-        #expect(keyspace.deletedLocks().map(\.awaitedNodes.count) == [2, 3])
+        #expect(catalogue["orders"] != nil && catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
+        #expect(keyspace.deletedLocks().map(\.awaitedNodes.count) == [1, 3])
         _ = reportLocks()
         var durations: [Int64] = []
         keyspace.coordination.forEachTimer { _, duration, _ in durations.append(duration) }

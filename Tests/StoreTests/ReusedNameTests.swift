@@ -224,13 +224,14 @@ extension GuardedStore {
     private var grants: [Grant]? { catalogue.store.keyspace.access.roles["ann"]?.grants }
     private func hasToken(_ id: String) -> Bool { catalogue.store.keyspace.access.tokens[id] != nil }
 
-    private mutating func restore(from source: String) throws {
+    private mutating func restore(from source: String, age: Int64 = 0) throws {
         var begin: BeginRestore = BeginRestore()
         begin.job = RestoreJob(restoring: "shop", from: [(source, ClusterID.zero, 0)], settings: Namespace())
         #expect(catalogue.run(begin) == nil)
         let job: RestoreJob = try #require(catalogue.store.keyspace.restoreJob(of: "shop"))
         var loaded: AdvanceRestore = AdvanceRestore(job, .loaded)
         loaded.group = job.shards[0].entry.group
+        loaded.contents.time = WallTime(milliseconds: catalogue.store.keyspace.lastTime.milliseconds - age)
         #expect(catalogue.run(loaded) == nil)
         #expect(catalogue.run(AdvanceRestore(job, .install)) == nil)
     }
@@ -239,6 +240,10 @@ extension GuardedStore {
         #expect(grants == kept)
         catalogue.store.add("bob", [owning])
         catalogue.store.issue("new", to: "root") { $0.scope = grant(.read, "shop/kv") }
+        #expect(
+            catalogue.run(PutNamespace { $0.name = "shop" })
+                == .deletionPending("shop", nodes: ["n1", "n2", "n3"]))
+        catalogue.finishDeletions()
         catalogue.create("shop")
         let state: Keyspace = catalogue.store.keyspace
         #expect(grants == kept && state.access.roles["bob"]?.grants == [owning])
@@ -255,6 +260,11 @@ extension GuardedStore {
         try restore(from: source)
         #expect(grants == (source == "shop" ? kept + [owning] : kept))
         #expect(hasToken("old") == (source == "shop"))
+    }
+
+    @Test mutating func `the backup of an earlier tenant gets no grants of a later one`() throws {
+        try restore(from: "shop", age: 86_400_000)
+        #expect(grants == kept && !hasToken("old"))
     }
 
     @Test mutating func `a restore leaves a role alone that was set since`() throws {
@@ -274,6 +284,7 @@ extension GuardedStore {
 
     @Test mutating func `beyond the limit of deleted names, every name counts as used`() {
         for number in 0...Limits.deletedNamespaces { catalogue.store.keyspace.removeNamespace("n\(number)") }
+        catalogue.finishDeletions()
         for name in ["shop", "new"] { catalogue.create(name) }
         #expect(catalogue.store.keyspace.deletedNamespaces.count == Limits.deletedNamespaces)
         #expect(catalogue["new"]?.continuesCounters == true && !hasToken("old"))
@@ -296,7 +307,7 @@ extension GuardedStore {
         store.run(RevokeToken { $0.id = "leaked" })
         store.run(PutUser { ($0.user, $0.password) = ("bob", Redacted([2])) })
         store.add("later", [])
-        let removed: [String] = restored.keepRevocations(of: store.keyspace.access)
+        let removed: [String] = restored.keepRevocations(of: store.keyspace)
         #expect(removed == ["ann", "eve"] && restored.access.users.keys.sorted() == ["bob", "root"])
         #expect(restored.access.tokens.values.map(\.id).sorted() == ["bob", "t0"])
         #expect(restored.access.users["bob"]?.password == Redacted([2]))
@@ -308,7 +319,7 @@ extension GuardedStore {
         store.run(PutUser { ($0.user, $0.roles) = ("ops", ["admin"]) })
         store.issue("t1", to: "ops")
         #expect(store.run(DeleteUser { $0.user = "root" }).denial == nil)
-        _ = restored.keepRevocations(of: store.keyspace.access)
+        _ = restored.keepRevocations(of: store.keyspace)
         #expect(restored.access.users.values.map(\.roles) == [["admin"]] && restored.access.tokens.count == 0)
     }
 }

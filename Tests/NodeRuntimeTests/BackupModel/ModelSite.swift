@@ -130,6 +130,11 @@ final class ModelSite {
         create.name = name
         create.sharding = Sharding { $0.count = 1 + pick(below: 2) }
         root.apply(shards.isEmpty ? .act(create) : .act(DeleteNamespace { $0.name = name }))
+        for record in root.state.deletedLocks(of: name) {
+            for node in record.awaitedNodes {
+                root.apply(.act(ReportDeletedLocks(LockDelay(), hasData: true, for: record, from: node)))
+            }
+        }
         let lineage = try #require(ClusterLineage(of: root.state))
         for entry in root.state.shards(of: name) {
             var settle = SettleNamespace()

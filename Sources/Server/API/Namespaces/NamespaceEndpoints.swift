@@ -223,6 +223,11 @@ extension HTTPAPI {
                 .confirmationNeeded,
                 "this replaces the data of the namespace '\(name)', which exists: repeat its name in confirm")
         case .noRestore(let name): Problem(.restoreNotFound, "no restore of '\(name)' is known")
+        case .deletionPending(let name, let nodes):
+            Problem(
+                .alreadyExists,
+                "the deletion of '\(name)' is pending, and \(nodes.joined(separator: ", ")) may still serve "
+                    + "it: create it once they are back or have been removed")
         case .restoreConflict(let reason): Problem(.restoreConflict, reason)
         case .unknownZone(let zone, let known):
             Problem.invalid(

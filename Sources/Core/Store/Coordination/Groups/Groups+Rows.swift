@@ -89,7 +89,7 @@ extension Coordination {
             return true
         }
         let assignments = plan.assignments
-        if delaysPartitions(of: name) {
+        if delaysWork, isDelayed(RowKey(.group, name)) {
             plan.withheld.formUnion(assignments.indices.filter { plan.indexes[assignments[$0].owner] == nil })
         }
         let targets = PartitionAssignor(

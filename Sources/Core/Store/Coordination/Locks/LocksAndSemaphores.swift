@@ -100,6 +100,7 @@ public struct LockGrant: Sendable, Equatable {
     /// The authenticated holder. Only reads look it up, so it is neither stored nor compared.
     package var user: String?
 
+    /// Compares everything but the user.
     public static func == (a: LockGrant, b: LockGrant) -> Bool {
         (a.lock, a.token, a.owner, a.mode, a.permits) == (b.lock, b.token, b.owner, b.mode, b.permits)
             && (a.value, a.lease, a.since, a.revision, a.available)

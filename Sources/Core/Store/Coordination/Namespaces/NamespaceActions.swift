@@ -118,6 +118,8 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     }
 
     private func create(in state: inout Keyspace) throws(Rejection) -> NamespaceChange {
+        let serving: [String] = state.rules.awaitsDeletedHolders ? state.nodesServing(deleted: name) : []
+        guard serving.isEmpty else { throw .namespace(.deletionPending(name, nodes: serving)) }
         var template = Namespace()
         (template.sharding, template.isPinned) = (sharding ?? Sharding(), nodes != nil)
         guard state.coordination.count(RowKey(.namespace)) + template.sharding.count <= Limits.groups else {

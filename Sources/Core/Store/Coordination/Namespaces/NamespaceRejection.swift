@@ -6,6 +6,8 @@ public enum NamespaceRejection: Error, Sendable, Equatable {
     case notFound(String)
     /// A namespace with this name exists, and has other settings.
     case exists(String)
+    /// These nodes may still serve a deleted namespace of this name.
+    case deletionPending(String, nodes: [String])
     /// The namespace is still being created.
     case notReady(String)
     /// Fewer nodes can take a replica than were requested. The second value counts the nodes that are full.
@@ -44,7 +46,7 @@ extension NamespaceRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
         case .notFound, .unknownNode, .noRestore: .notFound
-        case .needsConfirmation, .restoreConflict, .unknownZone, .pinned: .conflict
+        case .needsConfirmation, .restoreConflict, .unknownZone, .pinned, .deletionPending: .conflict
         case .exists, .notReady, .tooFewNodes, .needsNodes, .nodeDraining, .noReplacement: .conflict
         case .nodeFull, .tooMany, .noCapacity, .overLimit: .full
         }
@@ -67,6 +69,7 @@ extension NamespaceRejection: BinaryCodable {
         case .noRestore(let name): writer.tagged(14, name)
         case .restoreConflict(let reason): writer.tagged(15, reason)
         case .unknownZone(let zone, let known): writer.tagged(16, zone, known)
+        case .deletionPending(let name, let nodes): writer.tagged(235, name, nodes)
         case .pinned(let name, let node): writer.tagged(195, name, node)
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
             writer.tagged(7, name, nodes, unreachable, isMoving)
@@ -94,6 +97,7 @@ extension NamespaceRejection: BinaryCodable {
         case 14: self = .noRestore(try reader.next())
         case 15: self = .restoreConflict(try reader.next())
         case 16: self = .unknownZone(try reader.next(), known: try reader.next())
+        case 235: self = .deletionPending(try reader.next(), nodes: try reader.next())
         case 195: self = .pinned(try reader.next(), node: try reader.next())
         default: throw .malformed
         }

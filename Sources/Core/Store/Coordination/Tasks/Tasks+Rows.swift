@@ -120,7 +120,7 @@ extension Coordination {
     }
 
     /// Wakes the requests that are waiting to claim a task of this kind or of any kind.
-    private mutating func wakeWaiters(_ kind: String) {
+    mutating func wakeWaiters(_ kind: String) {
         notifications.append(.changed(RowKey(.taskLane, kind)))
         notifications.append(.changed(RowKey(.taskLane)))
     }
@@ -304,9 +304,11 @@ extension Coordination {
     /// An empty `kinds` matches all kinds.
     private func lanes(of kinds: [String], for worker: Worker?) -> [UInt64] {
         let labels = Set(worker?.labels ?? [])
+        let hasDelays: Bool = delaysWork
         var numbers: [UInt64] = []
         for prefix in kinds.isEmpty ? [RowKey(.taskLane)] : kinds.map({ RowKey(.taskLane, $0) }) {
-            forEach(prefix) { _, value in
+            forEach(prefix) { key, value in
+                if hasDelays, isDelayed(RowKey(.taskLane, key.firstName)) { return true }
                 let lane: TaskLane = Self.decode(value)
                 if lane.labels.allSatisfy(labels.contains) { numbers.append(lane.number) }
                 return true

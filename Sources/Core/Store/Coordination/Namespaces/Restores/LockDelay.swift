@@ -42,11 +42,22 @@ package struct LockDelay: FieldCodable, Equatable {
         guard !omitsLongHolders else { return }
         let leases: [Lease] = state.leases(limit: Self.maxSearched)
         if leases.count == Self.maxSearched { holders.omit(.full, milliseconds: milliseconds) }
+        holders.omit(.full, milliseconds: state.remainingDelay(in: Keyspace.allLocks))
+        var data: (keys: BloomFilter, milliseconds: Int64) = (BloomFilter(), 0)
         for lease in leases where lease.delay < Self.longLease {
-            // Among the keys, they would displace the long ones.
+            // Among ``keys``, these would displace the long ones.
             Self.forEachHolder(of: lease, in: state) { holder, isLock in
-                if isLock { holders.insert(holder) }
+                if isLock { return holders.insert(holder) }
+                data.keys.insert(holder.lock)
+                data.milliseconds = max(data.milliseconds, holder.milliseconds)
             }
+        }
+        holders.omit(data.keys, milliseconds: data.milliseconds)
+        // A claim stops all tasks of its kind, so a long one counts only as a short lease.
+        for (kind, timeout) in state.coordination.longestClaims().sorted(by: <) {
+            let milliseconds: Int64 = min(timeout, Self.longLease - 1)
+            holders.insert(
+                Holder(lock: RowKey(.taskLane, kind).delayedHash, proof: "#0", milliseconds: milliseconds))
         }
     }
 
@@ -79,7 +90,7 @@ package struct LockDelay: FieldCodable, Equatable {
                 let proof: String = "\(lease.id) #\(row.lastNumber)"
                 body(Holder(lock: LockID(of: row).delayHash, proof: proof, milliseconds: lease.delay), true)
             } else if row.kind == .groupMember || row.kind == .fencedMember {
-                let group: UInt64 = delayHash(ofGroup: row.firstName)
+                let group: UInt64 = RowKey(.group, row.firstName).delayedHash
                 body(Holder(lock: group, proof: lease.id, milliseconds: lease.delay), true)
             }
         }
@@ -171,7 +182,7 @@ public struct RestoreDelay: FieldCodable, Equatable, Sendable {
 }
 
 /// Names the rows that belong to ``LockDelay/holders`` and ``LockDelay/keys``.
-private enum HolderKind: String, CaseIterable {
+enum HolderKind: String, CaseIterable {
     case holders, keys
 
     var delayRow: RowKey { RowKey(.restoreDelay, rawValue) }
@@ -214,22 +225,13 @@ private func lockName(of key: [UInt8], suffixes: [[UInt8]]) -> ArraySlice<UInt8>
     key.dropLast(suffixes.first { key.suffix($0.count) == $0[...] }?.count ?? 0)
 }
 
-private func delayHash(ofGroup name: String) -> UInt64 { fnv1a(RowKey(.group, name).bytes) }
-
-extension Coordination {
-    /// Whether members of an earlier namespace's group may still be working on its partitions.
-    func delaysPartitions(of group: String) -> Bool {
-        first(RowKey(.restoreDelay, "\(delayHash(ofGroup: group))")) != nil && rules.awaitsDeletedHolders
-    }
-}
-
 extension LockID {
     fileprivate var delayHash: UInt64 { fnv1a(row.bytes) }
 }
 
 extension RowKey {
     /// Nil for a delay that several locks share.
-    fileprivate var delayHash: UInt64? { UInt64(firstName) }
+    var delayHash: UInt64? { UInt64(firstName) }
 }
 
 extension Lease {
@@ -238,7 +240,7 @@ extension Lease {
 }
 
 extension Keyspace {
-    private static let allLocks: RowKey = RowKey(.restoreDelay, "")
+    fileprivate static let allLocks: RowKey = RowKey(.restoreDelay, "")
 
     /// It never decreases, because a backup may have been taken between two uses of a lock.
     fileprivate var longestLease: Int64 { coordination.value(RowKey(.longestLease)) ?? 0 }
@@ -289,14 +291,13 @@ extension Keyspace {
     }
 
     fileprivate mutating func delayLongLocks(_ delay: LockDelay) {
-        let covered: Int64 = rules.awaitsDeletedHolders ? remainingDelay(in: Self.allLocks) : 0
         for (kind, holders) in [(HolderKind.holders, delay.holders), (.keys, delay.keys)] {
-            for holder in holders.listed where holder.milliseconds > covered {
+            for holder in holders.listed {
                 startDelay(
                     in: RowKey(.restoreDelay, names: ["\(holder.lock)", holder.proof]),
                     milliseconds: holder.milliseconds)
             }
-            guard holders.omittedMilliseconds > covered else { continue }
+            guard holders.omittedMilliseconds > 0 else { continue }
             // The backup itself may have been taken during such a delay.
             var all: LongHolders = omitted(kind)
             all.omit(holders.omitted, milliseconds: holders.omittedMilliseconds)
@@ -345,8 +346,8 @@ extension Keyspace {
     /// Returns the longest of the delays that apply.
     private func restoreDelay(ofHash hash: UInt64, among kinds: [HolderKind]) -> RestoreDelay? {
         var rows: [(row: RowKey, scope: RestoreDelay.Scope)] =
-            delayRows(ofHash: hash).map { ($0, .thisLock) }
-        if coordination.contains(Self.allLocks) { rows.append((Self.allLocks, .allLocks)) }
+            coordination.contains(Self.allLocks) ? [(Self.allLocks, .allLocks)] : []
+        rows += delayRows(ofHash: hash).map { ($0, .thisLock) }
         for kind in kinds
         where coordination.value(kind.filterRow, as: BloomFilter.self)?.contains(hash) == true {
             rows.append((kind.delayRow, .omittedLocks))
@@ -428,12 +429,7 @@ extension Keyspace {
             coordination.remove(kind.filterRow)
         }
         for lock in coordination.keys(RowKey(.lock)) { coordination.markDirty(LockID(of: lock)) }
-        guard rules.awaitsDeletedHolders else { return }
-        let hashes: Set<UInt64?> = Set(rows.map(\.delayHash))
-        for group in coordination.keys(RowKey(.group)).map(\.firstName)
-        where hashes.contains(delayHash(ofGroup: group)) {
-            coordination.groupsToRebalance.insert(group)
-        }
+        coordination.resumeWork(afterDelaysIn: rows)
     }
 
     /// A conditional put with a lease or a time to live can acquire a lock, so it waits for the delay too.
