@@ -44,6 +44,7 @@ permit() {
     esac
     local request="$target ${headers[*]} ${body:-}"
     [[ ! $request =~ [?\&\"]lease[=\"] ]] || grants+=(acquire=leases)
+    [[ ! $target =~ ^/(messages|broadcast).*[?\&]from=([^\&]+) ]] || grants+=("acquire=participants:${BASH_REMATCH[2]}")
     [[ ! $request =~ [Ff]ence|\"lock\" ]] || grants+=(read=locks read=elections)
     [ "x${grants[*]}" != "$granted" ] || return 0
     granted=x${grants[*]}
