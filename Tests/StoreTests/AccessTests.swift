@@ -6,7 +6,6 @@ import Testing
 /// A store with an administrator, to which tests add users.
 struct GuardedStore {
     var keyspace: Keyspace
-    private var index: UInt64 = 0
 
     init(isEnabled: Bool = true, limits: Limits = Limits(), level: FormatLevel = .newest) {
         keyspace = Keyspace(limits: limits, level: level)
@@ -25,7 +24,7 @@ struct GuardedStore {
         _ operation: Store.Operation, by principal: String = "", at time: Int64 = 1_000,
         once: IdempotencyKey? = nil
     ) -> Outcome {
-        index += 1
+        let index = keyspace.appliedIndex.rawValue + 1
         let command = Command(
             requestID: RequestID(high: 1, low: index), time: WallTime(milliseconds: time),
             operation: operation,
