@@ -188,8 +188,16 @@ extension HTTPServer {
     /// Returns the time since the last packet from the client's host, or zero if the connection is closed.
     /// With TCP keepalive on and a live client, it rarely exceeds ``Platform/Descriptor/probeInterval``.
     public func silence(of id: ConnectionID) -> Instant.TimeAmount {
-        let socket: Int32? = table.index(of: id).map { table[$0].socket.number } ?? remote?[id]?.socket
-        return socket.map(Descriptor.silence(of:)) ?? .zero
+        socketNumber(of: id).map(Descriptor.silence(of:)) ?? .zero
+    }
+
+    /// Whether the client of an open connection has closed its side.
+    public func hasClientEnded(_ id: ConnectionID) -> Bool {
+        socketNumber(of: id).map(Descriptor.hasPeerEnded) ?? false
+    }
+
+    private func socketNumber(of id: ConnectionID) -> Int32? {
+        table.index(of: id).map { table[$0].socket.number } ?? remote?[id]?.socket
     }
 
     /// Closes a connection immediately and discards its unwritten output. No event is reported.

@@ -215,6 +215,11 @@ extension Descriptor {
         return .milliseconds(Int(min(info.tcpi_last_data_recv, info.tcpi_last_ack_recv)))
     }
 
+    /// Whether the peer has closed its side or reset the connection, even if this process has not read that yet.
+    public static func hasPeerEnded(_ number: Int32) -> Bool {
+        statistics(of: number).map { [TCP_CLOSE_WAIT, TCP_CLOSE].contains(Int($0.tcpi_state)) } ?? false
+    }
+
     /// The time since data last arrived, in steps of up to 10 ms. Nil if the kernel does not report it.
     public var newestInputAge: Instant.TimeAmount? {
         Self.statistics(of: number).map { .milliseconds(Int($0.tcpi_last_data_recv)) }

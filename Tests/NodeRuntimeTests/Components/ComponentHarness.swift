@@ -80,6 +80,7 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func dropReaders(stalledFor duration: Instant.TimeAmount) { hasDroppedReaders = true }
     func prioritize(_: ConnectionID) {}
     func silence(of handle: RequestHandle) -> Instant.TimeAmount { .zero }
+    func hasClientEnded(_ handle: RequestHandle) -> Bool { false }
 
     func assignConnection(of _: RequestHandle, to _: Int) -> Bool { false }
     func closeAccount(of ticket: Ticket, after handle: RequestHandle) { holders[handle] = ticket }

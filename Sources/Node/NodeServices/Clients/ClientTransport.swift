@@ -28,6 +28,8 @@ package protocol ClientTransport: AnyObject {
     func origin(of handle: RequestHandle) -> RelayOrigin?
     func outputCount(of handle: RequestHandle) -> Int
     func silence(of handle: RequestHandle) -> Instant.TimeAmount
+    /// Whether a direct client has closed its side. A relay reports that itself.
+    func hasClientEnded(_ handle: RequestHandle) -> Bool
 
     /// The node's memory for requests and responses.
     var buffers: BufferBudget { get }

@@ -358,6 +358,11 @@ extension HTTPTransport: ClientTransport {
         guard let connection = handles.connection(of: handle) else { return .zero }
         return max(server.silence(of: connection), heartbeats.silence(of: origins[handle], at: now))
     }
+
+    package func hasClientEnded(_ handle: RequestHandle) -> Bool {
+        guard origins[handle] == nil, let connection = handles.connection(of: handle) else { return false }
+        return server.hasClientEnded(connection)
+    }
 }
 
 extension HTTPTransport: ConnectionAccounting {

@@ -134,6 +134,11 @@ extension LoopTransport: ClientTransport {
             heartbeats.silence(of: request.origin, at: clock.now))
     }
 
+    package func hasClientEnded(_ handle: RequestHandle) -> Bool {
+        guard let request = self[handle], request.origin == nil else { return false }
+        return request.connection.socket.map(Descriptor.hasPeerEnded) ?? false
+    }
+
     package var counters: HTTPServer.Counters { node.copy.server }
     package var openConnections: Int { node.copy.openConnections }
     package var maxConnections: Int { node.copy.maxConnections }

@@ -126,6 +126,12 @@ final class CoordinationHandler: EnvironmentAccess {
         guard plan.hold != nil, let lease = holds.heldLease(outcome), response.status < 300 else {
             return responder.send(handle, response)
         }
+        // A hold outlasts its connection, so a client that has given up must not get one.
+        if transport.hasClientEnded(handle) {
+            transport.close(handle)
+            responder.notifyClosed(handle)
+            return releaseUnclaimed(plan, id, outcome)
+        }
         holds.begin(lease, plan, id, on: handle, response, HeldMember(outcome))
     }
 
