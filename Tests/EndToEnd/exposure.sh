@@ -46,6 +46,8 @@ page=(-H 'Host: page.test:7071')
 same "no port serves a foreign name" "421 421 403 421 421" "$(code_on 1 "${page[@]}" $P/kv/a) \
 $(code_on 1 "${page[@]}" -X POST $P/auth/bootstrap) $(code_on 1 "${page[@]}" $P/peer/cluster) $(other_apis 1 "${page[@]}")"
 same "but its own" "200 200" "$(code_on 1 -H 'Host: localhost' $P/kv/a) $(code_on 1 -H 'Host: n1:7071' $P/kv/a)"
+same "and a label that no browser sends" "200 421 421" \
+    "$(for host in x x:7071 page.test; do code_on 1 -H "Host: $host" $P/kv/a; echo; done | xargs)"
 parley backup open.parley >/dev/null
 end TERM 1
 before=$(checksum)

@@ -34,6 +34,12 @@ package struct OwnHosts: Sendable {
             }
     }
 
+    /// Whether an authority is one label without a port, as in a handwritten request. No public DNS record has
+    /// such a name, and a browser adds the port.
+    package static func isPlaceholder(_ authority: ArraySlice<UInt8>) -> Bool {
+        !authority.contains { $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: ":") }
+    }
+
     /// Removes the port and the dot of an absolute name.
     private static func name(in authority: String) -> String {
         let host: Substring = authority.prefix { $0 != ":" }

@@ -161,6 +161,7 @@ package final class ConnectionAdmission: Sendable {
     private func namesOwnHost(_ request: Request) -> Bool {
         let authority: ArraySlice<UInt8> = request.authority
         return request.isHostVerified || OwnHosts.isAddress(authority)
+            || !alwaysChecksHost && OwnHosts.isPlaceholder(authority)
             || hosts.withLock { $0.containsName(in: authority) }
     }
 
