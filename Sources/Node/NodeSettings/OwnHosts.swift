@@ -34,8 +34,8 @@ package struct OwnHosts: Sendable {
             }
     }
 
-    /// Whether an authority is one label without a port, as in a handwritten request. No public DNS record has
-    /// such a name, and a browser adds the port.
+    /// Whether an authority is one label without a port, as in a handwritten request. No public web page
+    /// has such a name, and a browser adds the port.
     package static func isPlaceholder(_ authority: ArraySlice<UInt8>) -> Bool {
         !authority.contains { $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: ":") }
     }

@@ -215,7 +215,7 @@ extension Descriptor {
         return .milliseconds(Int(min(info.tcpi_last_data_recv, info.tcpi_last_ack_recv)))
     }
 
-    /// Whether the peer has closed its side or reset the connection, even if this process has not read that yet.
+    /// Whether the peer has closed its side or reset the connection, even if that has not been read yet.
     public static func hasPeerEnded(_ number: Int32) -> Bool {
         statistics(of: number).map { [TCP_CLOSE_WAIT, TCP_CLOSE].contains(Int($0.tcpi_state)) } ?? false
     }
