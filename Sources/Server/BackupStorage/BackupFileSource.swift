@@ -11,9 +11,26 @@ package struct BackupListing {
 /// Read access to a backup location. Paths are relative to it.
 package protocol BackupFileSource: AnyObject {
     /// Lists a subdirectory, or the location itself if `directory` is empty. Returns nil if it is missing.
-    func listing(of directory: String) throws -> BackupListing?
+    /// Only names that start with `prefix` and sort after `after` are listed, of files and of directories.
+    func listing(of directory: String, prefix: String, after: String?) throws -> BackupListing?
     /// Returns fewer than `count` bytes only at the end of the file, and nil if the file is missing.
     func read(_ path: String, at offset: Int, count: Int) throws -> [UInt8]?
+}
+
+extension BackupFileSource {
+    package func listing(of directory: String) throws -> BackupListing? {
+        try listing(of: directory, prefix: "", after: nil)
+    }
+}
+
+/// Selects names as the `prefix` and `start-after` parameters of an S3 listing do.
+struct NameFilter {
+    var prefix: String = ""
+    var after: String?
+
+    func includes(_ name: String) -> Bool {
+        name.utf8.starts(with: prefix.utf8) && after?.utf8.lexicographicallyPrecedes(name.utf8) != false
+    }
 }
 
 final class DirectorySource: BackupFileSource {
@@ -21,11 +38,12 @@ final class DirectorySource: BackupFileSource {
 
     init(_ root: String) { self.root = root }
 
-    func listing(of directory: String) throws -> BackupListing? {
+    func listing(of directory: String, prefix: String, after: String?) throws -> BackupListing? {
+        let filter: NameFilter = NameFilter(prefix: prefix, after: after)
         let path: String = "\(root)/\(directory)"
         guard let names = try unlessMissing({ try Files.list(path) }) else { return nil }
         var listing: BackupListing = BackupListing()
-        for name in names {
+        for name in names where filter.includes(name) {
             var status: stat = stat()
             // Retention may have deleted the file meanwhile.
             if stat("\(path)/\(name)", &status) != 0, errno == ENOENT { continue }

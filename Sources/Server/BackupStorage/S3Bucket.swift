@@ -50,16 +50,16 @@ final class S3Bucket: BackupDestination, BackupFileSource {
 
     // MARK: Listing
 
-    func list() throws -> [String] { try list(startingWith: "").files.keys.sorted() }
+    func list() throws -> [String] { try list("", NameFilter()).files.keys.sorted() }
 
-    func listing(of directory: String) throws -> BackupListing? {
-        try list(startingWith: directory.isEmpty ? "" : "\(directory)/")
+    func listing(of directory: String, prefix: String, after: String?) throws -> BackupListing? {
+        try list(directory.isEmpty ? "" : "\(directory)/", NameFilter(prefix: prefix, after: after))
     }
 
-    private func list(startingWith start: String) throws(S3Error) -> BackupListing {
+    private func list(_ start: String, _ filter: NameFilter) throws(S3Error) -> BackupListing {
         let first = address ?? settings.location.address
         do throws(S3Error) {
-            return try list(startingWith: start, at: first)
+            return try list(start, filter, at: first)
         } catch {
             // The bucket name may be in the host name rather than the path. Such an endpoint takes a
             // path-style listing for an object request, and may deny it.
@@ -68,19 +68,20 @@ final class S3Bucket: BackupDestination, BackupFileSource {
                 ? (300..<500).contains(error.status)
                 : error.code == "NoSuchKey" || error.code == "AccessDenied"
             guard address == nil, mayBeOtherStyle, let other = settings.location.alternative,
-                let listing = try? list(startingWith: start, at: other)
+                let listing = try? list(start, filter, at: other)
             else { throw error }
             return listing
         }
     }
 
-    private func list(startingWith start: String, at address: S3Location.Address) throws(S3Error)
+    private func list(_ start: String, _ filter: NameFilter, at address: S3Location.Address) throws(S3Error)
         -> BackupListing
     {
         var request = S3Client.Request(
             action: "ListObjectsV2", method: "GET", url: address.bucketURL,
-            query: ["delimiter": "/", "list-type": "2", "prefix": address.prefix + start])
-        let directory: String = address.prefix + (start.hasSuffix("/") ? start : "")
+            query: ["delimiter": "/", "list-type": "2", "prefix": address.prefix + start + filter.prefix])
+        let directory: String = address.prefix + start
+        request.query["start-after"] = filter.after.map { directory + $0 }
         var listing: BackupListing = BackupListing()
         try forEachPage(of: &request, markers: ["NextContinuationToken": "continuation-token"]) { page in
             let sizes: [Int] = page.values("Size").map { Int($0) ?? 0 }
@@ -89,8 +90,9 @@ final class S3Bucket: BackupDestination, BackupFileSource {
             for (index, key) in keys.enumerated() where key.hasPrefix(directory) {
                 let name: Substring = key.dropFirst(directory.count)
                 if let slash = name.firstIndex(of: "/") {
-                    listing.directories.insert(String(name[..<slash]))
-                } else if !name.isEmpty {
+                    let child: String = String(name[..<slash])
+                    if filter.includes(child) { listing.directories.insert(child) }
+                } else if !name.isEmpty, filter.includes(String(name)) {
                     listing.files[String(name)] = index < sizes.count ? sizes[index] : 0
                 }
             }
@@ -267,7 +269,9 @@ final class S3Bucket: BackupDestination, BackupFileSource {
                 description: "the S3 server did not confirm the upload (CompleteMultipartUpload)")
         } catch { failure = error }
         // The upload may have completed even though its response was lost, so check whether the file exists.
-        guard (try? list(startingWith: upload.name))?.files[upload.name] != nil else { throw failure }
+        guard (try? list("", NameFilter(prefix: upload.name)))?.files[upload.name] != nil else {
+            throw failure
+        }
     }
 
     private func request(

@@ -59,8 +59,10 @@ final class BackupFiles: Sendable {
         }
     }
 
-    func listing(of directory: String) throws(BackupReadError) -> BackupListing? {
-        do { return try withSource { try $0.listing(of: directory) } } catch {
+    func listing(of directory: String, prefix: String = "", after: String? = nil) throws(BackupReadError)
+        -> BackupListing?
+    {
+        do { return try withSource { try $0.listing(of: directory, prefix: prefix, after: after) } } catch {
             throw BackupReadError(.unavailable, "can't list \(location): \(error)")
         }
     }
