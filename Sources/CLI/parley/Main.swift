@@ -39,7 +39,8 @@ struct Parley: ParsableCommand {
             CommandGroup(
                 name: "Nodes",
                 subcommands: [
-                    Serve.self, Dev.self, Certs.self, Backup.self, Restore.self, RecoverCommand.self,
+                    Serve.self, Dev.self, Certs.self, Backup.self, Restore.self, Promote.self,
+                    RecoverCommand.self,
                 ]),
             CommandGroup(name: "Keys and values", subcommands: keyCommands + [Revert.self]),
             CommandGroup(name: "Settings", subcommands: [ApplyCommand.self, ExportSettingsCommand.self]),

@@ -61,6 +61,7 @@ package struct Finding: Sendable, Equatable {
         case secretRotating = "secret_rotating"
         case backupFailed = "backup_failed"
         case backupOverdue = "backup_overdue"
+        case backupSettingDiffers = "backup_setting_differs"
         case backupLocationShared = "backup_location_shared"
         case auditRecordsLost = "audit_records_lost"
         case stateUnverified = "state_unverified"

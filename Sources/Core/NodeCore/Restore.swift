@@ -32,6 +32,8 @@ public struct RestoreSettings: Sendable {
     public var hasPeers = false
     /// Whether the whole log is treated as committed, for recovery after the quorum is lost.
     public var commitsWholeLog = false
+    /// The state at the log's start, if its checkpoint has yet to be written.
+    public var seed: Keyspace?
 
     /// Creates settings with the default limits.
     public init(
@@ -163,7 +165,8 @@ public func restore<D: Disk>(
         for position in base.damaged { try checkpoints.remove(position) }
         var abstains = settings.newDisk != nil
         if isPlanted(.emptyDiskVotes), voterState?.hasVote == false { abstains = false }
-        let replica = try replay(settings, &log, &base, abstains: abstains, seed: seed, now: now)
+        var replica = try replay(settings, &log, &base, abstains: abstains, seed: seed, now: now)
+        if base.isUnwritten { replica.forceCheckpoint() }
         let isAlone = abstains && !replica.raft.abstains
         try requirePeers(toRepair: log.recovered.loss, settings, replica.keyspace)
         if isAlone, voterState?.hasVote == false {
@@ -240,6 +243,7 @@ private struct Base {
     var reference: SnapshotReference
     /// The checkpoints that could not be loaded.
     var damaged: [LogPosition] = []
+    var isUnwritten: Bool = false
 }
 
 /// Loads the newest valid checkpoint, or the empty state. The log reaches back to the oldest retained
@@ -269,6 +273,12 @@ private func newestCheckpoint<D: Disk>(
         }
     }
     let first = Configuration(voters: settings.voters)
+    if let seed = settings.seed {
+        let position: LogPosition = LogPosition(index: seed.appliedIndex, term: seed.appliedTerm)
+        return Base(
+            keyspace: seed, reference: SnapshotReference(position: position, configuration: first),
+            damaged: damaged, isUnwritten: true)
+    }
     return Base(
         keyspace: Keyspace(limits: settings.storeLimits, level: .first),
         reference: SnapshotReference(position: .origin, configuration: first),

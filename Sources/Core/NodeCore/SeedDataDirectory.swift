@@ -13,9 +13,10 @@ public import WAL
 ///   - diskNumber: a random ID that distinguishes this directory from all others.
 ///   - hasVote: false if the node may have voted or acknowledged entries before. It then rejoins as after a
 ///     lost disk.
+///   - writesCheckpoint: false if the node will start with the state as ``RestoreSettings/seed``.
 public func seedDataDirectory<D: Disk>(
     _ settings: RestoreSettings, with keyspace: Keyspace, at position: LogPosition, members: Configuration,
-    diskNumber: UInt64, salt: UInt32, hasVote: Bool = true, on disk: D,
+    diskNumber: UInt64, salt: UInt32, hasVote: Bool = true, writesCheckpoint: Bool = true, on disk: D,
     written: (Int) -> Void = { _ in }
 ) throws(RestoreError) {
     do {
@@ -36,16 +37,18 @@ public func seedDataDirectory<D: Disk>(
         try disk.createDirectory(directory.checkpointDirectory)
         let store = CheckpointStore(disk: disk, directory: directory.checkpointDirectory)
         try store.removeAll()
-        var file = try store.write(position, from: .own)
-        var source = Store.CheckpointWriter(
-            keyspace, cluster: settings.cluster, configuration: members.encode())
-        var bytes = 0
-        while let chunk = source.next() {
-            written(bytes)
-            try file.append(chunk)
-            bytes += chunk.count
+        if writesCheckpoint {
+            var file = try store.write(position, from: .own)
+            var source = Store.CheckpointWriter(
+                keyspace, cluster: settings.cluster, configuration: members.encode())
+            var bytes = 0
+            while let chunk = source.next() {
+                written(bytes)
+                try file.append(chunk)
+                bytes += chunk.count
+            }
+            _ = try file.finish()
         }
-        _ = try file.finish()
         let identity = DirectoryIdentity(
             cluster: settings.cluster, node: settings.options.id, nodeName: settings.nodeName, group: .first,
             salt: salt)

@@ -26,11 +26,13 @@ package final class NamespaceComponents {
     private let quotas: QuotaController
     private let monitor: NamespaceMonitor
     private let restores: RestoreComponents
+    private let location: LocationMonitor
 
     package init(_ components: RootComponents) {
         let replica: ReplicaComponents = components.replica
         root = RootReplica(components)
         host = NamespaceHost(root: root)
+        location = LocationMonitor(root: root, host: host)
         health = MemberHealth(root: root, host: host)
         hostFailures = HostFailureMonitor(root: root, host: host)
         relay = RelayService(root: root, host: host, health: health)
@@ -60,7 +62,11 @@ package final class NamespaceComponents {
         startup.onReady = balancer.begin
         evictor.onRecovery = balancer.begin
         host.onCatalogueChanged = {
-            [unowned router, unowned controller, unowned sizeLimits, unowned restores, unowned balancer] in
+            [
+                unowned router, unowned controller, unowned sizeLimits, unowned restores, unowned balancer,
+                unowned location
+            ] in
+            location.catalogueChanged()
             balancer.catalogueChanged()
             router.retrySoon()
             controller.catalogueChanged()
@@ -73,11 +79,15 @@ package final class NamespaceComponents {
         replica.drain.areDependentsDrained = { [unowned host, unowned relay] in
             host.isDrained && relay.isIdle
         }
-        components.collector.namespaceChecks = { [unowned monitor, unowned health] in
-            monitor.checks() + health.checks
+        components.collector.namespaceChecks = { [unowned monitor, unowned health, unowned location] in
+            monitor.checks() + health.checks + location.checks
         }
         components.collector.namespaceRejections = { [unowned monitor] in monitor.rejections }
-        replica.operations.exporter.namespaceCounts = { [unowned monitor] in monitor.counts }
+        replica.operations.exporter.namespaceCounts = { [unowned monitor, unowned location] in
+            var counts: NamespaceMetrics.Counts = monitor.counts
+            counts.backupLag = max(counts.backupLag, location.unreportedLag)
+            return counts
+        }
         replica.operations.sampler.namespaceCounts = replica.operations.exporter.namespaceCounts
         replica.operations.resources.namespaceBytes = { [unowned monitor] in monitor.memoryBytes }
     }
@@ -89,7 +99,7 @@ package final class NamespaceComponents {
         let routing: Instant = min(min(host.deadline, router.deadline), relay.deadline)
         let placement: Instant = min(min(controller.deadline, balancer.deadline), restores.deadline)
         let surveys: Instant = min(min(startup.deadline, stopChecks.deadline), shardStatus.deadline)
-        return min(min(routing, placement), min(surveys, health.deadline))
+        return min(min(routing, placement), min(surveys, min(health.deadline, location.deadline)))
     }
 
     /// Runs after the root replica's turn.
@@ -99,6 +109,7 @@ package final class NamespaceComponents {
         host.gateway.publish()
         stopChecks.advance()
         restores.advance()
+        location.advance()
         shardStatus.advance()
         health.advance()
         hostFailures.advance()

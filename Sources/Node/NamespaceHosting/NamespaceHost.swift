@@ -218,6 +218,7 @@ package final class NamespaceHost: EnvironmentAccess {
     // MARK: Reconciliation
 
     private func readCatalogue() {
+        configuration.backups.follow(root.core.keyspace)
         let namespaces = root.core.keyspace.namespaces()
         let previous = catalogue
         catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
@@ -321,7 +322,7 @@ package final class NamespaceHost: EnvironmentAccess {
     }
 
     private func describeBackups(of namespaces: [Namespace]) {
-        guard let lineage, configuration.scheduledBackups != nil else { return }
+        guard let lineage, configuration.scheduledBackups != nil else { return descriptions = [:] }
         let previous: [String: StoreDescription] = exchange(&descriptions, with: [:])
         for (name, shards) in Dictionary(grouping: namespaces, by: \.baseName) {
             let new: StoreDescription = StoreDescription(

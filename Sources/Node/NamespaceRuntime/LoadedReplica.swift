@@ -35,6 +35,7 @@ package final class LoadedReplica: @unchecked Sendable {
         var settings: RestoreSettings = RestoreSettings(
             configuration, cluster: cluster, localID: directory.replica, voters: namespace.founders)
         settings.newDisk = Entropy.seed()
+        settings.seed = exchange(&node.promotedStates[directory.path], with: nil)
         settings.hasPeers = namespace.replicas.count > 1
         settings.options.maxBytesInFlight = node.memory.share(
             of: settings.options.maxBytesInFlight, divisor: divisor)
@@ -52,11 +53,12 @@ package final class LoadedReplica: @unchecked Sendable {
     /// The last backup needs the namespace's name, which may be deleted while the node is down. Returns why
     /// it can't be recorded.
     private func recordNamespace(_ keyspace: Keyspace) -> String? {
-        guard configuration.scheduledBackups != nil, BackupSource.read(from: directory.path)?.history == nil
+        let saved: HistoryID? = BackupSource.read(from: directory.path)?.history
+        guard configuration.scheduledBackups != nil, saved == nil || saved != keyspace.backupHistory
         else { return nil }
         do {
             try BackupSource(
-                namespace: configuration.namespace, history: keyspace.historyID,
+                namespace: configuration.namespace, history: keyspace.backupHistory,
                 committed: keyspace.appliedIndex
             )
             .write(to: directory.path)

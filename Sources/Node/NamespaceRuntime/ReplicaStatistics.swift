@@ -66,7 +66,7 @@ package struct ReplicaStatistics: Sendable {
             quotas = (core.keyspace.quotasWithUsage, shares)
         }
         rejectedGrowth = core.keyspace.rejectedGrowth
-        backupLag = replica.backups.lag?.age ?? .zero
+        backupLag = replica.backups.lag.age
         hasFailedBackup = replica.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
         checks = replica.backups.stats
         if var stats = replica.doctor.healthChecks {

@@ -27,6 +27,7 @@ public func runNode(
     onEvent report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws {
     try RestoreMarker.checkAbsent(in: configuration.dataDirectory)
+    try Succession.checkMarker(in: configuration.dataDirectory)
     SignalSource.ignoreBrokenPipes()
     SignalSource.ignoreChildren()
     Memory.configureAllocator()
@@ -45,6 +46,8 @@ public func runNode(
     while true {
         switch try start(configuration, discovery, secrets, isRestart: isRestart, report) {
         case .exited: return
+        case .needsRestart(.superseded(let identity)):
+            throw Succession.finish(configuration, identity: identity)
         case .needsRestart(.reload): Memory.trim()
         case .needsRestart(.rejoin(let url)):
             try withStartError { try RejoinMarker(in: configuration.dataDirectory).write(url: url) }
@@ -91,6 +94,19 @@ private func start(
     var server = try withStartError {
         try makeServer(configuration, httpLimits(configuration.memory), admission, handshakes, report)
     }
+    var poller = try withStartError { try Poller(batch: NodeLoop.eventsPerTurn) }
+    try withStartError { try server.register(with: poller) }
+    var inbound: [Inbound] = []
+    // The other ports stay closed meanwhile, so that their clients try the next address at once.
+    if !isRestart, let standby = try withStartError({ try Standby(configuration, report: report) }) {
+        let reloader: SecretReloader = try SecretReloader(
+            secrets, keyFile: nil, keys: [], log: RedirectedOutput.standardError
+        ) { _ in }
+        defer { reloader.stop() }
+        var listener = StartupListener(configuration, discovery, admission, standby: standby)
+        guard let held = try listener.run(&server, &poller) else { return .exited }
+        inbound = held
+    }
     let etcd = try withStartError {
         try APISocket.open(.etcd, configuration, beside: server, secrets, report)
     }
@@ -98,9 +114,6 @@ private func start(
         try APISocket.open(.consul, configuration, beside: server, secrets, report)
     }
     let socket = try withStartError { try UDPSocket(on: configuration.listen) }
-    var poller = try withStartError { try Poller(batch: NodeLoop.eventsPerTurn) }
-    try withStartError { try server.register(with: poller) }
-    var inbound: [Inbound] = []
     let hasData: Bool = try owner(of: configuration, on: PosixDisk()) != nil
     if !hasData { try withStartError { try ReplicaOwner.disownAll(in: configuration.dataDirectory) } }
     if hasData {
@@ -110,7 +123,7 @@ private func start(
     } else if isRestart || !discovery.planner.startsAtOnce {
         var listener = StartupListener(configuration, discovery, admission)
         guard let held = try listener.run(&server, &poller) else { return .exited }
-        inbound = held
+        inbound += held
     }
     try withStartError {
         try poller.add(signals.descriptor, token: PollerToken.signals, for: .read)
@@ -123,6 +136,9 @@ private func start(
     RejoinMarker(in: configuration.dataDirectory).remove()
     let memberList = opened.memberList
     let restored = opened.restored
+    configuration.promotedStates[configuration.dataDirectory] = nil
+    configuration.backups.follow(restored.replica.keyspace)
+    try Succession.checkLocation(of: configuration, root: restored.replica.keyspace)
     // Release the memory used during recovery.
     Memory.trim()
     for note in restored.notes { report(.warning(note)) }
@@ -318,7 +334,9 @@ private func run(
     if let lost = auditFile?.stop(), lost > 0 {
         environment.report(.warning("the audit log could not be flushed; records lost: \(lost)"))
     }
-    if failure == nil, environment.isStopping, !environment.needsRestart { loop.finishShutdown() }
+    if failure == nil, environment.isStopping, !environment.needsRestart || environment.isSuperseded {
+        loop.finishShutdown()
+    }
     _ = directory.path  // Keeps the directory locked until here.
     if let failure { throw failure }
     if let restart = environment.restart { return .needsRestart(restart) }

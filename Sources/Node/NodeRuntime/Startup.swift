@@ -70,6 +70,7 @@ func openDataDirectory<D: Disk>(
         voters: isListed ? listed.members.map(\.id) : [])
     // A new single-node cluster needs no disk ID, because it bootstraps without agreeing with any peer.
     settings.newDisk = listed.members.count > 1 || owner != nil ? Entropy.seed() : nil
+    settings.seed = configuration.promotedStates[configuration.dataDirectory]
     do {
         var restored = try restore(settings, disk: disk, seed: seed, now: now)
         let agreed = restored.replica.keyspace.memberList

@@ -4,6 +4,7 @@ import HTTP
 import HTTPServer
 import NodeServices
 import NodeSettings
+import NodeStorage
 import PeerAuthentication
 import PeerTransport
 import Platform
@@ -12,7 +13,7 @@ import RootRuntime
 import Wire
 
 /// Serves the node's port while another thread prepares its data directory. It responds to probes, records
-/// the peers that make contact, and queues client requests until the node runs.
+/// the peers that make contact, and queues client requests until the node runs. A standby rejects them.
 struct StartupListener {
     /// How long a client request is queued while the node starts. A bootstrap finishes within this time; a
     /// join may take much longer.
@@ -20,11 +21,16 @@ struct StartupListener {
 
     private let discovery: Discovery
     private let admission: ConnectionAdmission
+    private let standby: Standby?
     private let api: HTTPAPI
     private var held: [(connection: ConnectionID, request: Request, deadline: Instant)] = []
     private var inbound: [Inbound] = []
 
-    init(_ configuration: NodeConfiguration, _ discovery: Discovery, _ admission: ConnectionAdmission) {
+    init(
+        _ configuration: NodeConfiguration, _ discovery: Discovery, _ admission: ConnectionAdmission,
+        standby: Standby? = nil
+    ) {
+        self.standby = standby
         (self.discovery, self.admission) = (discovery, admission)
         api = HTTPAPI(
             settings: HTTPAPI.Settings(
@@ -40,8 +46,9 @@ struct StartupListener {
         let done = try Mailbox<Result<Void, any Error>>(capacity: 1)
         try poller.add(done.wakeup.descriptor, token: PollerToken.mailbox, for: .read)
         defer { poller.remove(done.wakeup.descriptor) }
-        _ = try startThread(named: "discovery", owning: discovery) { discovery in
-            _ = done.post(Result(catching: discovery.prepareDirectory))
+        _ = try startThread(named: "discovery", owning: discovery) { [standby] discovery in
+            _ = done.post(
+                Result { if let standby { try standby.run() } else { try discovery.prepareDirectory() } })
         }
         var ready: [Poller.Ready] = []
         var results: [Result<Void, any Error>] = []
@@ -105,17 +112,29 @@ struct StartupListener {
         if request.path.elementsEqual("/livez".utf8) {
             return Response(status: 200, contentType: "text/plain", body: Array("ok\n".utf8))
         }
+        if let standby, !request.hasPathPrefix("/peer/") { return response(to: request, of: standby) }
         if ["/readyz", "/startupz"].contains(where: { request.path.starts(with: $0.utf8) }) {
             return unavailable
         }
         guard request.hasPathPrefix("/peer/") else { return nil }
         if request.path.elementsEqual(PeerKeyring.path.utf8) { return admission.keyring.respond(to: request) }
-        if admission.isProvenPeer(request, from: connectionInfo), let cluster = Self.cluster(of: request) {
+        if standby == nil, admission.isProvenPeer(request, from: connectionInfo),
+            let cluster = Self.cluster(of: request)
+        {
             discovery.recordCaller(at: request.fieldText("parley-peer-url"), of: cluster)
         }
         var response = unavailable
         response.setField(PeerProbe.processHeader, discovery.process)
         return response
+    }
+
+    private func response(to request: Request, of standby: Standby) -> Response {
+        if request.path.elementsEqual("/metrics".utf8) {
+            return Response(status: 200, contentType: "text/plain; version=0.0.4", body: standby.metrics)
+        }
+        // An orchestrator must not restart a standby for never becoming ready.
+        guard request.path.elementsEqual("/startupz".utf8) else { return unavailable }
+        return Response(status: 200, contentType: "text/plain", body: Array("ok\n".utf8))
     }
 
     /// An upgrade counts as contact. The first message needs another connection, which may come too late.
@@ -127,7 +146,8 @@ struct StartupListener {
     private var unavailable: Response {
         api.problem(
             .noLeader,
-            detail: "this node is starting: its data directory is empty, and it is looking for its cluster",
+            detail: standby?.summary
+                ?? "this node is starting: its data directory is empty, and it is looking for its cluster",
             context: ResponseContext(revision: .zero))
     }
 }

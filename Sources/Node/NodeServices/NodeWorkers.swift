@@ -52,8 +52,7 @@ package final class NodeWorkers {
 
     init(_ configuration: NodeConfiguration) throws(SystemError) {
         let hasBackups: Bool = configuration.scheduledBackups != nil
-        let uploadThreads: Int = hasBackups ? Threads.uploads : 1
-        let backupThreads: Int = uploadThreads + (hasBackups ? Self.finalBackupThreads : 0)
+        let backupThreads: Int = hasBackups ? Threads.uploads + Self.finalBackupThreads : 1
         let otherThreads: Int =
             Threads.checkpoints + Threads.reads + Threads.downloads + Threads.maintenance + Self.loaderThreads
         // Clients wait for the logs' syncs, so those get all remaining threads.
@@ -69,7 +68,7 @@ package final class NodeWorkers {
         passwords = try ThreadExecutor(named: "passwords", threads: min(Processors.spare(), hashes))
         downloads = try WorkerPool(named: "backup reads", maxThreads: Threads.downloads, priority: .low)
         maintenance = try WorkerPool(named: "maintenance", maxThreads: Threads.maintenance)
-        uploads = try WorkerPool(named: "backup copy", maxThreads: uploadThreads, priority: .low)
+        uploads = try WorkerPool(named: "backup copy", maxThreads: Threads.uploads, priority: .low)
     }
 }
 

@@ -89,8 +89,10 @@ public struct NodeConfiguration: Sendable {
     /// The highest format level (the version of the disk and peer formats) that this node lets the cluster
     /// adopt.
     public var maxFormatLevel = FormatLevel.newest
-    /// The settings for scheduled backups; nil to disable them.
-    public var scheduledBackups: ScheduledBackups?
+    package var backups: NodeBackups = NodeBackups(nil)
+    /// If set, a node without data follows the location of its backups until it is promoted.
+    package var standby: StandbySettings?
+    package let promotedStates: PromotedStates = PromotedStates()
     /// The audit log file, which records changes and rejections; nil to write none.
     public var auditLog: AuditLog?
     /// The minimum severity of logged messages.

@@ -1,7 +1,9 @@
 // Backups that a node writes on a schedule, preferably to another machine.
 package import BackupStorage
 package import Cryptography
+import FoundationEssentials
 public import Primitives
+package import Store
 
 /// The settings for a node's scheduled backups.
 public struct ScheduledBackups: Sendable {
@@ -19,6 +21,9 @@ public struct ScheduledBackups: Sendable {
     package var recipients: [AgeRecipient] = []
     /// Shared by the settings of all of a node's replicas.
     package let claims: BackupClaims = BackupClaims()
+    package let identity: LocationIdentity
+    /// The whole location, with an absolute path.
+    private let location: String
 
     /// Creates the settings for backups to a directory, which is created if it is missing, or to a bucket
     /// URL, for which the `AWS_…` variables are read.
@@ -39,6 +44,35 @@ public struct ScheduledBackups: Sendable {
             // The message omits the URL, which may contain a password.
             throw .usage("--backup-to: \(error)")
         }
+        identity = LocationIdentity(of: target)
+        let absolute: String =
+            target.isBucket || destination.hasPrefix("/")
+            ? destination : "\(FileManager.default.currentDirectoryPath)/\(destination)"
+        location = absolute.count > 1 && absolute.hasSuffix("/") ? String(absolute.dropLast()) : absolute
+    }
+
+    /// Adopts the cluster's setting. If this node can't use it, each backup fails with the cause.
+    init(_ setting: BackupSetting, variables: (String) -> String?) {
+        interval = .milliseconds(Int(setting.intervalMilliseconds))
+        incrementalInterval = .milliseconds(Int(setting.incrementalMilliseconds))
+        retention = BackupRetention(count: setting.count, interval: interval)
+        location = setting.destination
+        do {
+            recipients = try setting.recipients.map { try AgeRecipient($0) }
+            target = try BackupTarget(setting.destination, variables: variables)
+        } catch { target = BackupTarget(unusable: setting.destination, because: BackupError("\(error)")) }
+        identity = LocationIdentity(of: target)
+    }
+
+    /// The form in which the cluster replicates these settings.
+    package var setting: BackupSetting {
+        var setting: BackupSetting = BackupSetting()
+        setting.destination = location
+        setting.intervalMilliseconds = interval.milliseconds
+        setting.incrementalMilliseconds = incrementalInterval.milliseconds
+        setting.count = retention.count
+        setting.recipients = Set(recipients.map(\.text)).sorted()
+        return setting
     }
 
     /// Returns the same settings for a subdirectory of the destination.
@@ -52,6 +86,7 @@ public struct ScheduledBackups: Sendable {
     package var destination: String { target.text }
 
     package func open() throws -> any BackupDestination {
+        try identity.confirm()
         let destination: any BackupDestination = try target.open()
         return recipients.isEmpty ? destination : EncryptedDestination(destination, for: recipients)
     }

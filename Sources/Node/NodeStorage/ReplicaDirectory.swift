@@ -113,7 +113,6 @@ extension NodeConfiguration {
     package func forReplica(of namespace: String, in directory: ReplicaDirectory) -> NodeConfiguration {
         var configuration = self
         (configuration.namespace, configuration.dataDirectory) = (namespace, directory.path)
-        configuration.scheduledBackups = scheduledBackups?.inSubdirectory("ns-\(namespace)")
         // A node may host hundreds of replicas, and each preallocates two segments.
         configuration.logLimits = WAL.Limits(
             segmentBytes: 2 << 20, spareSegments: 1, spareSliceBytes: 1 << 20)

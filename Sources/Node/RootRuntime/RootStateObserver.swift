@@ -38,7 +38,7 @@ package final class RootStateObserver: StateDelegate, EnvironmentAccess {
     }
 
     func rowChanged(_ row: RowKey) {
-        if row.isNamespace { onCatalogueChanged() }
+        if row.isNamespace || row.isAboutBackups { onCatalogueChanged() }
         if let name = row.participant { receiver.participantChanged(name) }
         if let name = row.loggedInbox, directory.home(of: name) == memberList.localID {
             inboxes.markChanged(name)

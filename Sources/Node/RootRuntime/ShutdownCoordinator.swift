@@ -36,7 +36,7 @@ final class ShutdownCoordinator: LoopComponent {
 
     /// Handles SIGTERM and SIGINT.
     func requestStop() {
-        environment.restart = nil
+        if !environment.isSuperseded { environment.restart = nil }
         if let requestedAt {
             // A second signal ends the process. One that comes soon after the first is ignored, because a
             // terminal and a parent process may both send the same signal.
@@ -51,6 +51,10 @@ final class ShutdownCoordinator: LoopComponent {
     }
 
     private func beginRestart() {
+        guard !environment.isSuperseded else {
+            report(.warning("stopping, because a standby site is taking over"))
+            return begin()
+        }
         let reason: String =
             environment.restart != .reload
             ? "it was removed while it was unreachable, and joins again" : NodeEnvironment.reloadReason

@@ -1,4 +1,5 @@
 package import Primitives
+package import Store
 
 /// The log entries of one history that a destination's files contain, judged by their names.
 package struct BackupCoverage: Sendable {
@@ -29,6 +30,15 @@ package struct BackupCoverage: Sendable {
 
     /// Returns whether a full backup, and the incremental files that follow it without a gap, reach `index`.
     package func reaches(_ index: LogIndex) -> Bool { lastRestorable.map { $0 >= index } ?? false }
+
+    /// Returns a file that contradicts a log, or else the one that reaches furthest beyond its end.
+    package func foreignFile(to chain: LogChain, at end: LogIndex) -> BackupFileName? {
+        contradiction(of: chain, upTo: end) ?? all.filter { $0.last > end.rawValue }.max { $0.last < $1.last }
+    }
+
+    package func contradiction(of chain: LogChain, upTo end: LogIndex) -> BackupFileName? {
+        all.first { $0.last <= end.rawValue && chain.contradicts($0.digest, at: LogIndex($0.last)) }
+    }
 
     /// The full backup with the most entries.
     package var newestFull: BackupFileName? {

@@ -2,7 +2,8 @@
 package import Primitives
 
 /// A backup's file name: `TIME.TAG.INDEX-TERM.NODE.parley` (full) or `TIME.TAG.FIRST-LAST.NODE.changes`
-/// (incremental; `.tail` if its entries are not known to be committed).
+/// (incremental; `.tail` if its entries are not known to be committed). From format level 6, a third number
+/// follows the two: the digest of the log at the last entry.
 ///
 /// TAG identifies the owner. Earlier releases wrote no tag and do not recognise tagged names, so they never
 /// delete those files.
@@ -22,8 +23,11 @@ package struct BackupFileName: Equatable, Sendable {
     package let tag: UInt64?
     package let content: Content
     package let node: String
+    /// See `LogChain`.
+    package let digest: UInt64?
 
-    package init(time: WallTime, tag: UInt64?, _ content: Content, node: String) {
+    package init(time: WallTime, tag: UInt64?, _ content: Content, node: String, digest: UInt64? = nil) {
+        self.digest = digest
         self.time = WallTime(milliseconds: time.milliseconds / 1_000 * 1_000)
         (self.tag, self.content, self.node) = (tag, content, node)
     }
@@ -37,7 +41,9 @@ package struct BackupFileName: Equatable, Sendable {
         let clock = [stamp[..<13], stamp[13..<15], stamp[15...]].joined(separator: ":".utf8)
         let tag = parts.first.flatMap { UInt64($0, radix: 16) }
         if tag != nil { parts.removeFirst() }
-        let numbers = parts.removeFirst().split(separator: "-").compactMap { UInt64($0) }
+        let fields: [Substring] = parts.removeFirst().split(separator: "-")
+        let numbers = fields.prefix(2).compactMap { UInt64($0) }
+        let digest: UInt64? = fields.dropFirst(2).first.flatMap { UInt64($0, radix: 16) }
         guard let time = parseTimestamp(Array(clock) + Array("Z".utf8)), numbers.count == 2, !parts.isEmpty
         else { return nil }
         let content: Content =
@@ -46,18 +52,24 @@ package struct BackupFileName: Equatable, Sendable {
             case "tail": .tail(first: numbers[0], last: numbers[1])
             default: .changes(first: numbers[0], last: numbers[1])
             }
-        self.init(time: time, tag: tag, content, node: parts.joined(separator: "."))
+        self.init(time: time, tag: tag, content, node: parts.joined(separator: "."), digest: digest)
         guard text == name else { return nil }
     }
 
     package var text: String {
-        let stamp = String(time.rfc3339.prefix { $0 != "." }.filter { $0 != ":" })
+        let stamp: String = Self.stamp(of: time)
+        let end: String = (digest.map { "-\(hexadecimal($0, digits: 16))" } ?? "") + ".\(node)"
         let start = tag.map { "\(stamp).\(hexadecimal($0, digits: 16))" } ?? stamp
         switch content {
-        case .full(let index, let term): return "\(start).\(index)-\(term).\(node).parley"
-        case .changes(let first, let last): return "\(start).\(first)-\(last).\(node).changes"
-        case .tail(let first, let last): return "\(start).\(first)-\(last).\(node).tail"
+        case .full(let index, let term): return "\(start).\(index)-\(term)\(end).parley"
+        case .changes(let first, let last): return "\(start).\(first)-\(last)\(end).changes"
+        case .tail(let first, let last): return "\(start).\(first)-\(last)\(end).tail"
         }
+    }
+
+    /// The start of the names of that second, by which they sort.
+    package static func stamp(of time: WallTime) -> String {
+        String(time.rfc3339.prefix { $0 != "." }.filter { $0 != ":" })
     }
 
     package var isFull: Bool { if case .full = content { true } else { false } }

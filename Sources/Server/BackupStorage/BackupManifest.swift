@@ -12,7 +12,7 @@ package struct ClusterLineage: FieldCodable, Equatable {
 
     /// Returns nil until the root group has a history ID.
     package init?(of root: Keyspace) {
-        guard let history = root.historyID else { return nil }
+        guard let history = root.backupHistory else { return nil }
         id = history
         isRestored = root.history.origin != nil
         ancestors = root.ancestors
@@ -103,7 +103,7 @@ package struct BackupManifest: FieldCodable, Equatable {
 
     /// Returns nil until the state has a history ID.
     package init?(of state: Keyspace, cluster: ClusterID, store: StoreDescription, node: String) {
-        guard let id = state.historyID else { return nil }
+        guard let id = state.backupHistory else { return nil }
         history = id
         parent = state.ancestors.first
         index = state.appliedIndex

@@ -12,8 +12,11 @@ package struct BackupMarker: Equatable, Sendable {
         package let history: HistoryID
         package let index: LogIndex
         package let until: WallTime
+        /// The digest of the log at `index`; nil below format level 6.
+        package fileprivate(set) var digest: UInt64?
 
-        package init(history: HistoryID, index: LogIndex, until: WallTime) {
+        package init(history: HistoryID, index: LogIndex, until: WallTime, digest: UInt64? = nil) {
+            self.digest = digest
             self.history = history
             self.index = index
             self.until = until
@@ -46,8 +49,11 @@ package struct BackupMarker: Equatable, Sendable {
                     history: try body.counter(), index: try body.counter(),
                     until: WallTime(milliseconds: try body.signed())))
         }
-        self.claims = claims
         hasManifests = body.isAtEnd ? false : try body.bool()
+        for index in claims.indices where !body.isAtEnd {
+            if try body.bool() { claims[index].digest = try body.fixed() as UInt64 }
+        }
+        self.claims = claims
     }
 
     package static func isMarker(_ name: String) -> Bool { name.hasSuffix(suffix) }
@@ -61,8 +67,11 @@ package struct BackupMarker: Equatable, Sendable {
     }
 
     package func write(to destination: any BackupDestination, node: String, isFinal: Bool) throws {
-        try destination.write(
-            "\(history).\(node)\(isFinal ? Self.finalSuffix : Self.suffix)", bytes: encode())
+        try destination.write(Self.name(of: history, node: node, isFinal: isFinal), bytes: encode())
+    }
+
+    package static func name(of history: HistoryID, node: String, isFinal: Bool = false) -> String {
+        "\(history).\(node)\(isFinal ? finalSuffix : suffix)"
     }
 
     func encode() -> [UInt8] {
@@ -75,6 +84,10 @@ package struct BackupMarker: Equatable, Sendable {
             body.signed(claim.until.milliseconds)
         }
         body.bool(hasManifests)
+        for claim in claims {
+            body.bool(claim.digest != nil)
+            if let digest = claim.digest { body.fixed(digest) }
+        }
         return ChecksummedRecord.seal(body.bytes, magic: Self.magic)
     }
 }
@@ -100,7 +113,8 @@ package final class BackupClaims: Sendable {
             let old: BackupMarker.Claim = state.claims[claim.history] ?? claim
             state.claims[claim.history] = BackupMarker.Claim(
                 history: claim.history, index: max(old.index, claim.index),
-                until: old.until > now ? claim.until : max(old.until, claim.until)
+                until: old.until > now ? claim.until : max(old.until, claim.until),
+                digest: old.index > claim.index ? old.digest : claim.digest
             )
             guard state.claims.count > Self.maxClaims else { return }
             let oldest = state.claims.values.min { ($0.until, $0.history) < ($1.until, $1.history) }

@@ -2,6 +2,7 @@
 import Cryptography
 import Platform
 package import Primitives
+package import Store
 
 /// The identity of the node that writes backups. Cluster and node names are not unique, so file ownership
 /// also depends on random IDs.
@@ -25,8 +26,15 @@ package struct BackupOwner: Sendable {
         file.node == node && (file.tag == tag || file.tag == writer)
     }
 
-    package func name(_ content: BackupFileName.Content, at time: WallTime) -> BackupFileName {
-        BackupFileName(time: time, tag: tag, content, node: node)
+    package func name(_ content: BackupFileName.Content, at time: WallTime, in chain: LogChain = LogChain())
+        -> BackupFileName
+    {
+        let digest: UInt64? =
+            switch content {
+            case .full(let last, _), .changes(_, let last): chain.digest(at: LogIndex(last))
+            case .tail: nil
+            }
+        return BackupFileName(time: time, tag: tag, content, node: node, digest: digest)
     }
 }
 

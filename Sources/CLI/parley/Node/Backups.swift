@@ -175,9 +175,8 @@ struct BackupReadOptions: ParsableArguments {
     var histories: [String] = []
 
     func historyIDs(in source: String?) throws(CommandFailure) -> [HistoryID] {
-        let ids: [HistoryID] = histories.compactMap { UInt64($0, radix: 16) }.map { HistoryID($0) }
-        guard ids.count == histories.count else {
-            throw .usage("--history takes an ID that parley backup list shows, such as 5f1c0e9a7b3d2c41")
+        let ids: [HistoryID] = try histories.map { text throws(CommandFailure) in
+            try HistoryID(argument: text, of: "--history")
         }
         guard ids.isEmpty || source.map(BackupRepository.isLocation) == true else {
             throw .usage("--history needs \(source == nil ? "--from with " : "")a directory or a bucket")

@@ -143,7 +143,7 @@ struct Serve: ParsableCommand, LogsWarnings {
         @Option(
             help: ArgumentHelp(
                 "A directory or an S3 bucket (s3://bucket/prefix or a URL) for scheduled backups, "
-                    + "preferably on another machine. (default: none)",
+                    + "preferably on another machine; 'off' ends them. (default: the cluster's setting)",
                 valueName: "place"))
         var backupTo: String?
 
@@ -171,6 +171,24 @@ struct Serve: ParsableCommand, LogsWarnings {
             help: ArgumentHelp(
                 "A file with more such public keys, one on each line. (default: none)", valueName: "file"))
         var backupRecipientsFile: String?
+
+        @Flag(
+            help: ArgumentHelp(
+                "With an empty data directory, follow the backups in --backup-to, and serve only after "
+                    + "parley promote."))
+        var standby: Bool = false
+
+        @Option(
+            help: ArgumentHelp(
+                "A file with the age keys that decrypt the backups for a standby. (default: none)",
+                valueName: "file"))
+        var standbyIdentity: String?
+
+        @Option(
+            help: ArgumentHelp(
+                "The history that a standby follows, if several are current. (default: the current one)",
+                valueName: "id"))
+        var standbyHistory: String?
     }
 
     struct HTTPSettings: ParsableArguments {

@@ -200,7 +200,7 @@ extension Serve {
         if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {
             configuration.logLevel = level.rawValue
         }
-        configuration.scheduledBackups = try scheduledBackups(environment)
+        try configureBackups(&configuration, environment)
         configuration.auditLog = try logging.audit(environment)
         configuration.enablesFaults = try environment.flag(logging.enableFaults, "PARLEY_ENABLE_FAULTS")
         if let size = try environment.value(timing.snapshotLogSize, "PARLEY_SNAPSHOT_LOG_SIZE") {
@@ -235,6 +235,37 @@ extension Serve {
         guard let size = try environment.value(flag, "PARLEY_MEMORY_LIMIT") else { return nil }
         guard size.bytes >= 64 << 20 else { throw .usage("--memory-limit must be at least 64MiB") }
         return size.bytes
+    }
+
+    private func configureBackups(_ configuration: inout NodeConfiguration, _ environment: Environment)
+        throws(CommandFailure)
+    {
+        let isOff: Bool = try environment.value(backups.backupTo, "PARLEY_BACKUP_TO") == "off"
+        configuration.backups = NodeBackups(isOff ? nil : try scheduledBackups(environment), isOff: isOff) {
+            environment[$0]?.trimmingWhitespace()
+        }
+        var standby: StandbySettings = StandbySettings()
+        standby.identityFiles =
+            try environment.value(backups.standbyIdentity, "PARLEY_STANDBY_IDENTITY").map { [$0] } ?? []
+        if let text = try environment.value(backups.standbyHistory, "PARLEY_STANDBY_HISTORY") {
+            standby.history = try HistoryID(argument: text, of: "--standby-history")
+        }
+        guard try environment.flag(backups.standby, "PARLEY_STANDBY") else {
+            guard standby.identityFiles.isEmpty, standby.history == nil else {
+                throw .usage("--standby-identity and --standby-history need --standby")
+            }
+            return
+        }
+        guard configuration.backups.own != nil else {
+            throw .usage("--standby needs --backup-to, with the location that it follows")
+        }
+        guard configuration.joinURLs.isEmpty else {
+            throw .usage("--standby can't be used with --join: name the standby site's voters in --cluster")
+        }
+        guard configuration.maxFormatLevel == .newest else {
+            throw .usage("--standby can't be used with --max-level")
+        }
+        configuration.standby = standby
     }
 
     private func scheduledBackups(_ environment: Environment) throws(CommandFailure) -> ScheduledBackups? {

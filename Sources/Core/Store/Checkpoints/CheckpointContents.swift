@@ -179,11 +179,13 @@ struct CheckpointContents: Sendable {
             let members = keyspace.coordination.singleton(.members, or: keyspace.memberList),
             let stamp = keyspace.coordination.singleton(.history, or: keyspace.history),
             let sizeLimit = keyspace.coordination.singleton(.sizeLimit, or: keyspace.sizeLimit),
+            let chain = keyspace.coordination.singleton(.logChain, or: LogChain()),
             let access = Access(keyspace.coordination)
         else { return nil }
         keyspace.historyBounds = bounds
         keyspace.memberList = members
         keyspace.history = stamp
+        keyspace.chainedTerm = chain.closedTerm
         keyspace.access = access
         keyspace.sizeLimit = sizeLimit
         keyspace.agreedLevel = level

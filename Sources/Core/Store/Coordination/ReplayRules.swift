@@ -24,6 +24,8 @@ package struct ReplayRules: Sendable {
     var recordsClockSteps: Bool { level >= 5 }
     /// A put leaves a key in its Consul session, and Consul's writes detach it from any other lease.
     var keepsSessionsOnPut: Bool { level >= 5 }
+    /// The state has a digest of its log, and the cluster's backup setting.
+    var chainsBackups: Bool { level >= 6 }
     var rejectsLeasesOnLockedKeys: Bool { level >= 6 }
     var keepsLeaseOnIncrement: Bool { level >= 6 }
     var seedsTokens: Bool { level >= 6 }

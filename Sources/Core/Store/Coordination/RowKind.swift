@@ -54,6 +54,14 @@ public enum RowKind: UInt8, Sendable {
     case compactTime = 48
     /// The last steps of the clock; a single row, from level 5.
     case clockSteps = 47
+    /// The digests that identify the log; a single row. This and the next three kinds exist from level 6.
+    case logChain = 35
+    /// The history that the backups have branched to; a single row.
+    case backupBranch = 36
+    /// The cluster's scheduled backups; a single row.
+    case backupSetting = 37
+    /// The identity of a backup location, keyed by a hash of its path or URL.
+    case backupLocation = 38
     /// What the state was restored from; a single row, from level 5.
     case restoreOrigin = 46
     /// The timer of a lock delay after a restore, keyed by the lock's hash and its holder; from level 5.

@@ -30,10 +30,10 @@ extension Keyspace {
             do throws(CommandError) {
                 let command = try unsafe CommandView(bytes)
                 if unsafe changesMore(than: limit, command.operation) { return nil }
-                advance(to: index, term)
+                advance(to: index, term, command: payload)
                 return unsafe apply(command)
             } catch {
-                advance(to: index, term)
+                advance(to: index, term, command: payload)
                 return .rejected(.malformedCommand)
             }
         }

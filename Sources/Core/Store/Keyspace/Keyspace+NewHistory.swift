@@ -48,6 +48,7 @@ extension Keyspace {
         dropOldClusterState()
         _ = agree(on: .oldestServed)
         recordRestoreOrigin()
+        forgetBackups()
         delayLocksAfterRestore()
         setHistory(HistoryStamp(origin: max(1, digest)))
     }

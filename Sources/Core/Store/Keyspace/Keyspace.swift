@@ -16,6 +16,8 @@ public struct Keyspace: Sendable {
     public internal(set) var appliedIndex = LogIndex.zero
     /// The term of the last log entry that was applied or skipped.
     public internal(set) var appliedTerm = Term.zero
+    /// The term whose further entries leave the ``LogChain`` as it is. It is derived from a row.
+    var chainedTerm: Term = .zero
     /// The state machine's current time: the latest leader timestamp of any command applied so far.
     public internal(set) var lastTime = WallTime(milliseconds: 0)
     /// The total size of all keys and current values in bytes.
@@ -102,9 +104,9 @@ public struct Keyspace: Sendable {
     ///
     /// Like `apply`, it stops the process unless `index` directly follows ``appliedIndex``, because a missed
     /// or repeated entry would make this replica diverge permanently.
-    public mutating func skip(index: LogIndex, term: Term) { advance(to: index, term) }
+    public mutating func skip(index: LogIndex, term: Term) { advance(to: index, term, command: nil) }
 
-    mutating func advance(to index: LogIndex, _ term: Term) {
+    mutating func advance(to index: LogIndex, _ term: Term, command: [UInt8]?) {
         precondition(
             index.rawValue == appliedIndex.rawValue + 1,
             """
@@ -117,5 +119,6 @@ public struct Keyspace: Sendable {
             "the log entry's term \(term) is lower than the last applied term \(appliedTerm)")
         appliedIndex = index
         appliedTerm = term
+        if term != chainedTerm { extendLogChain(command: command) }
     }
 }

@@ -173,6 +173,7 @@ enum ActionTable {
         [AccessTransaction.self],
         RevocationActions.all,
         [IdentifyHistory.self, RecordClockStep.self, SetCacheBudget.self, FreeHistory.self],
+        [BranchBackups.self, SetBackups.self, IdentifyBackupLocation.self],
         [
             ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self,
             ImportKeys.self,

@@ -156,7 +156,7 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
             host.loops.run(on: open) { replica in
                 ReplicaDetails {
                     $0.group = replica.directory.group
-                    $0.history = replica.core.keyspace.historyID
+                    $0.history = replica.core.keyspace.backupHistory
                 }
             } completion: { details in
                 results.append(details)

@@ -1,4 +1,5 @@
 package import BackupStorage
+import Consensus
 package import Diagnostics
 package import NodeSettings
 package import Primitives
@@ -55,6 +56,12 @@ package struct BackupScheduler {
     /// Whether the destination had no backup of this node when the most recent backup began.
     package var isFirst = false
     package var lastSuccess: Instant?
+    /// When the last backup that has used the destination became due.
+    package var lastRun: Instant = .zero
+    /// Whether a listing has shown that the history's files are those of this log, or is not allowed.
+    package var isAudited: Bool = false
+    /// Why the destination can't be listed, or is not the cluster's.
+    package var locationFailure: String?
     package var notCurrentSince: Instant?
     /// Whether the log was compacted past the last entry in the incremental files.
     package var hasGap = false
@@ -71,7 +78,13 @@ package struct BackupScheduler {
     }
 
     /// Why the backups can't be relied on; nil if they can.
-    package var failure: String? { staleFailure ?? copyFailure ?? incrementalFailure }
+    package var failure: String? { staleFailure ?? locationFailure ?? copyFailure ?? incrementalFailure }
+
+    /// Whether a due backup would only repeat the last one, so that it needs no request.
+    package func isRedundant(at index: LogIndex, _ now: Instant) -> Bool {
+        written?.id.position.index == index && failure == nil && retentionFailure == nil && !hasGap
+            && (now - lastRun).milliseconds <= plan.retention.refreshAge
+    }
 
     package func stats(since start: Instant, at now: Instant, lag: Instant.TimeAmount = .zero) -> BackupStats
     {

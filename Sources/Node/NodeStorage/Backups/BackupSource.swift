@@ -1,6 +1,7 @@
 package import BackupStorage
 package import Platform
 package import Primitives
+package import Store
 
 /// What a final backup needs to know about a replica, besides its log and checkpoints.
 ///
@@ -23,6 +24,12 @@ package struct BackupSource: Equatable, Sendable {
     package var lag: Instant.TimeAmount?
     /// Nil unless the replica has just run. It is not saved.
     package var manifest: BackupManifest?
+    /// The chain up to ``committed``; empty unless the replica has just run. It is not saved.
+    package var chain: LogChain = LogChain()
+    /// An earlier checkpoint belongs to the history before. It is not saved.
+    package var historyStart: LogIndex = .zero
+    /// Why the history must not be continued. It is not saved.
+    package var conflict: String?
 
     package init(
         namespace: String? = nil, history: HistoryID? = nil, committed: LogIndex = .zero,

@@ -25,6 +25,8 @@ struct BackupHistory {
     private(set) var hasServed: Bool = true
     /// Whether a replica has closed after the last entry, as all do when their namespace is deleted.
     var isClosed: Bool = false
+    /// Whether a standby site has taken over from its cluster, which may have written files after that.
+    private(set) var isSuperseded: Bool = false
     /// The locks of the histories that have replaced this one.
     private(set) var successorLocks: LockDelay = LockDelay()
     /// When the first file was written, rounded down to seconds.
@@ -41,7 +43,10 @@ struct BackupHistory {
     }
 
     /// Groups files into histories, oldest first.
-    static func all(in contents: DirectoryContents, markers: [BackupMarker], in location: BackupFiles)
+    static func all(
+        in contents: DirectoryContents, markers: [BackupMarker], superseded: [HistoryID],
+        in location: BackupFiles
+    )
         throws(BackupReadError) -> [BackupHistory]
     {
         let files: [StoredFile] = contents.files.sorted {
@@ -50,6 +55,7 @@ struct BackupHistory {
         var histories: [BackupHistory] = try tagged(files, contents.manifests, in: location)
         for index in histories.indices {
             try histories[index].describe(with: contents.manifests, markers, in: location)
+            histories[index].isSuperseded = superseded.contains(histories[index].clusterHistory)
         }
         histories += try untagged(files.filter { $0.name.tag == nil }, in: location)
         for successor in HistoryChoice.newest(of: histories) {

@@ -14,6 +14,8 @@ struct BackupIndex {
     let choice: HistoryChoice
     /// The markers of the nodes.
     private let markers: [BackupMarker]
+    /// The histories that standby sites have taken over.
+    private let superseded: [HistoryID]
 
     init(_ files: BackupFiles, choice: HistoryChoice) throws(BackupReadError) {
         guard let listing = try files.listing(of: "") else {
@@ -26,8 +28,15 @@ struct BackupIndex {
         var contents: DirectoryContents = DirectoryContents()
         try contents.add(listing, at: "", in: files)
         markers = contents.markers
-        roots = try BackupHistory.all(in: contents, markers: markers, in: files)
+        let sites: BackupListing? =
+            listing.directories.contains(SiteRecord.directory)
+            ? try files.listing(of: SiteRecord.directory) : nil
+        superseded = Set(sites?.files.keys.compactMap { SiteRecord($0) } ?? []).successions.map(\.history)
+        roots = try BackupHistory.all(in: contents, markers: markers, superseded: superseded, in: files)
     }
+
+    /// Returns a store's directory; empty for `default`.
+    static func directory(of store: String) -> String { store == Namespace.defaultName ? "" : prefix + store }
 
     /// Why a history at the top is not that of `default`; nil if it may be.
     func subdirectoryProblem(of root: BackupHistory) -> String? {
@@ -41,7 +50,7 @@ struct BackupIndex {
     func contents(of names: [String]) throws(BackupReadError) -> DirectoryContents {
         var contents: DirectoryContents = DirectoryContents()
         for name in names where stores.contains(name) || name == Namespace.defaultName {
-            let directory: String = name == Namespace.defaultName ? "" : Self.prefix + name
+            let directory: String = Self.directory(of: name)
             guard let listing = try files.listing(of: directory) else { continue }
             try contents.add(listing, at: directory.isEmpty ? "" : "\(directory)/", in: files)
         }
@@ -55,7 +64,9 @@ struct BackupIndex {
 
     func histories(in contents: DirectoryContents) throws(BackupReadError) -> [BackupHistory] {
         let finalClaims: [BackupMarker.Claim] = contents.markers.flatMap(\.claims)
-        return try BackupHistory.all(in: contents, markers: markers + contents.markers, in: files).map {
+        return try BackupHistory.all(
+            in: contents, markers: markers + contents.markers, superseded: superseded, in: files
+        ).map {
             history in
             var marked: BackupHistory = history
             marked.isClosed = finalClaims.contains {

@@ -88,12 +88,17 @@ extension BackupHistory {
         if clusterHistory == old.clusterHistory, let group = manifest?.store.settings?.group,
             let oldGroup = old.manifest?.store.settings?.group
         {
+            // A group has several histories if it has branched alone.
+            if group == oldGroup, manifest?.parent == old.id || old.manifest?.parent == id {
+                return manifest?.parent == old.id
+            }
             return hasServed == old.hasServed ? group > oldGroup : hasServed
         }
         // Without a history ID, each node has its own tag for the same log.
         if cluster == old.cluster, !isIdentified || !old.isIdentified {
             return (end, lastIndex, id) > (old.end, old.lastIndex, old.id)
         }
+        if old.isSuperseded, lineage?.ancestors.contains(old.clusterHistory) == true { return true }
         // A parent that has continued to run was only copied, as in a rehearsal.
         guard old.hasEnded(before: self), old.manifest?.seenHistories.contains(id) != true,
             old.lineage?.ancestors.contains(clusterHistory) != true
@@ -102,13 +107,17 @@ extension BackupHistory {
         }
         if lineage?.ancestors.contains(old.clusterHistory) == true { return true }
         guard (start, end, id) > (old.start, old.end, old.id) else { return false }
+        // A second restore from the same ancestor corrects the first.
+        if let line = lineage?.ancestors, old.lineage?.ancestors.contains(where: line.contains) == true {
+            return true
+        }
         return mayHaveUnrecordedAncestor(lineage, old.lineage)
     }
 
     fileprivate var summary: String {
         let nodes: String = Set(files.map(\.name.node)).sorted().joined(separator: ", ")
         let origin: String? = lineage.map { lineage in
-            lineage.ancestors.first.map { "restored from \($0), " }
+            lineage.ancestors.first.map { "continues \($0), " }
                 ?? (lineage.isRestored ? "restored, " : "started empty, ")
         }
         return "\(id) (\(origin ?? "")nodes \(nodes), files from \(start.rfc3339) to \(end.rfc3339))"

@@ -91,7 +91,7 @@ private struct HistoryVerifier {
     )
         throws(BackupReadError)
     {
-        guard state.appliedIndex.rawValue == file.name.last, state.historyID ?? history.id == history.id
+        guard state.appliedIndex.rawValue == file.name.last, state.backupHistory ?? history.id == history.id
         else {
             throw BackupReadError(.foreign, "the contents of \(file.path) do not match its name")
         }
@@ -106,8 +106,7 @@ private struct HistoryVerifier {
     private mutating func replay(_ history: BackupHistory, on state: inout Keyspace, upTo next: UInt64?)
         throws(BackupReadError) -> UInt64?
     {
-        var replay: LogReplay = LogReplay(
-            history.files, cluster: history.cluster, history: history.id, in: location)
+        var replay: LogReplay = LogReplay(history, in: location)
         replay.period.indexes = 0...(next ?? .max)
         replay.comparesCopies = true
         defer { for error in replay.skipped where error.kind != .notFound { record(error.message) } }

@@ -12,6 +12,8 @@ struct LogReplay {
     var period: ClockPeriod = ClockPeriod()
     /// Whether files whose entries are already applied are read too, and must agree with them.
     var comparesCopies: Bool = false
+    /// The markers' claims about the history. They must be of the same log as the files.
+    var claims: [BackupMarker.Claim] = []
     /// The state is known to be complete up to this time.
     private(set) var completeUntil: WallTime = WallTime(milliseconds: 0)
     /// The failures that other files have made up for.
@@ -19,6 +21,7 @@ struct LogReplay {
     /// The incremental files that have not been read, the best first.
     private(set) var pending: [StoredFile]
 
+    private let files: [StoredFile]
     private let tails: [StoredFile]
     private let cluster: ClusterID?
     private let history: HistoryID?
@@ -34,9 +37,15 @@ struct LogReplay {
         }
         tails = files.filter { !$0.name.isCommitted }
         fileEnds = Set(pending.map(\.name.last))
+        self.files = files
         self.cluster = cluster
         self.history = history
         self.location = location
+    }
+
+    init(_ history: BackupHistory, in location: BackupFiles) {
+        self.init(history.files, cluster: history.cluster, history: history.id, in: location)
+        claims = history.claims
     }
 
     /// Returns the files that are read after an entry if none is damaged, in order.
@@ -83,7 +92,8 @@ struct LogReplay {
                 completeUntil = max(completeUntil, period.time(of: contents.header.until))
             }
         }
-        if comparesCopies { try compareCopies(with: state) }
+        try checkChain(of: state)
+        if comparesCopies || time != .latest { try compareCopies(with: state) }
         if hasEnded || completeUntil >= time.limit { return true }
         guard let failure else { return false }
         throw BackupReadError(
@@ -172,9 +182,26 @@ struct LogReplay {
         }
     }
 
+    /// Throws if a file or a marker up to the state is of another log, whether or not the replay has read it.
+    private func checkChain(of state: Keyspace) throws(BackupReadError) {
+        let chain: LogChain = state.logChain
+        func isForeign(_ digest: UInt64?, _ index: LogIndex) -> Bool {
+            index <= state.appliedIndex && chain.contradicts(digest, at: index)
+        }
+        let file: StoredFile? = files.first { isForeign($0.name.digest, LogIndex($0.name.last)) }
+        guard file != nil || claims.contains(where: { isForeign($0.digest, $0.index) }) else { return }
+        throw BackupReadError(
+            .foreign,
+            "\(file?.path ?? "a marker") is of another log than the other files of its history, as after a "
+                + "rollback or a copy of the disks: restore a time before that, or a later history")
+    }
+
     private mutating func compareCopies(with state: Keyspace) throws(BackupReadError) {
         let applied: UInt64 = state.appliedIndex.rawValue
-        let copies: [StoredFile] = pending.filter { $0.name.first <= applied }
+        // The chain has checked the names of the files that end earlier.
+        let copies: [StoredFile] = pending.filter {
+            $0.name.first <= applied && (comparesCopies || $0.name.last > applied)
+        }
         pending.removeAll { $0.name.first <= applied }
         for (offset, file) in copies.enumerated() {
             if prefetched[file.path] == nil {

@@ -10,6 +10,10 @@ struct StoreSelection {
     let segment: RestorableSpan.Segment
     /// The full backups that may begin the restore, best first.
     let bases: [StoredFile]
+    /// The entry at which the state ends, if that comes before the time.
+    var lastIndex: UInt64?
+    /// False if the log may yet continue, so that entries must be known to be committed.
+    var appliesTail: Bool = true
     private let location: BackupFiles
 
     init(_ history: BackupHistory, at time: RestoreTime, assumesIdle: Bool = false, in location: BackupFiles)
@@ -54,10 +58,12 @@ struct StoreSelection {
     var stateBytes: Int { max(bases.first?.bytes ?? 0, time == .latest ? history.manifest?.bytes ?? 0 : 0) }
 
     private func makeReplay() -> LogReplay {
-        var replay: LogReplay = LogReplay(
-            history.files, cluster: history.cluster, history: history.id, in: location)
+        var replay: LogReplay = LogReplay(history, in: location)
         replay.time = time
         replay.period = segment.period
+        if let lastIndex {
+            replay.period.indexes = min(segment.period.indexes.lowerBound, lastIndex)...lastIndex
+        }
         return replay
     }
 
@@ -67,7 +73,7 @@ struct StoreSelection {
         throws(BackupReadError) -> LoadedBackup
     {
         var skipped: [BackupReadError] = []
-        for base in bases {
+        for base in bases where base.name.last <= lastIndex ?? .max {
             guard var backup = try loadBase(base, skipped: &skipped, progress) else { continue }
             onCatalogue(backup.keyspace)
             try replay(onto: &backup, skipped: &skipped, progress, onCatalogue)
@@ -93,7 +99,7 @@ struct StoreSelection {
         case .success:
             switch try location.snapshot(base, progress: progress) {
             case .failure(let error): skipped.append(error)
-            case .success(let backup) where backup.keyspace.historyID ?? history.id != history.id:
+            case .success(let backup) where backup.keyspace.backupHistory ?? history.id != history.id:
                 skipped.append(foreign(base))
             case .success(let backup): return backup
             }
@@ -110,7 +116,7 @@ struct StoreSelection {
         let isComplete: Bool = try replay.run(
             on: &backup.keyspace, progress: { progress(baseBytes + $0) }, onCatalogue: onCatalogue)
         skipped += replay.skipped
-        guard !isComplete, segment.end < time.limit else { return }
+        guard appliesTail, !isComplete, segment.end < time.limit else { return }
         try replay.applyTail(to: &backup.keyspace, onCatalogue: onCatalogue)
         if history.claims.contains(where: { $0.index > backup.position.index }) {
             backup.summary.warnings.append(

@@ -60,6 +60,7 @@ struct AdjacentFiles {
         var own: [StoredFile] = []
         for file in later where try belongs(file, tags: tags) { own.append(file) }
         var replay: LogReplay = LogReplay(own, cluster: cluster, history: history, in: location)
+        replay.claims = contents.markers.flatMap(\.claims).filter { $0.history == history }
         replay.time = time
         replay.period = try period(of: time)
         replay.comparesCopies = true

@@ -47,7 +47,7 @@ package struct LoadedBackup {
         // The directory need not be readable for a time that the file alone restores.
         let adjacent: Result<AdjacentFiles, any Error> = Result {
             try AdjacentFiles(
-                after: header, of: keyspace.historyID, named: location.name, in: directory,
+                after: header, of: keyspace.backupHistory, named: location.name, in: directory,
                 identities: point.identities)
         }
         let period: ClockPeriod = try (try? adjacent.get())?.period(of: point.time) ?? ClockPeriod()
@@ -87,7 +87,8 @@ package struct LoadedBackup {
         var latest: Keyspace = keyspace
         // A failure leaves the state where the usable files end, which may be why a time was chosen.
         _ = try? AdjacentFiles(
-            after: header, of: keyspace.historyID, named: location.name, in: changes ?? location.directory,
+            after: header, of: keyspace.backupHistory, named: location.name,
+            in: changes ?? location.directory,
             identities: identities
         ).replay(on: &latest, to: .latest, assumesIdle: true)
         return latest
@@ -100,13 +101,13 @@ package struct LoadedBackup {
 
     /// Adds a warning if `directory` has later files of the same history, or if they must be elsewhere.
     private mutating func warnOfLaterFiles(than own: BackupFileName?, in directory: String) {
-        let tag: UInt64? = keyspace.historyID?.rawValue ?? own?.tag
+        let tag: UInt64? = keyspace.backupHistory?.rawValue ?? own?.tag
         guard tag != nil || own != nil else { return }
         let names: [String] = (try? Files.list(directory)) ?? []
         let files: [BackupFileName] = names.compactMap { BackupFileName($0) }
         let later: [BackupFileName] = files.filter {
             // A backup from before the history had an ID is followed by files with another tag.
-            let follows: Bool = keyspace.historyID == nil && own?.node == $0.node
+            let follows: Bool = keyspace.backupHistory == nil && own?.node == $0.node
             return ($0.tag == tag || follows) && $0.last > header.index.rawValue
         }
         if let newest = later.max(by: { $0.last < $1.last }) {
@@ -120,13 +121,20 @@ package struct LoadedBackup {
         }
     }
 
-    /// Writes the state to a new data directory, as the start of a new history.
-    mutating func seed(_ settings: RestoreSettings, _ progress: BackupProgressHandler) throws(StartError) {
+    /// Writes the state to a new data directory, as the start of a new history. If it is passed on to
+    /// `states`, its replica writes the checkpoint.
+    mutating func seed(
+        _ settings: RestoreSettings, keepingIn states: PromotedStates? = nil,
+        _ progress: BackupProgressHandler
+    ) throws(StartError) {
         keyspace.beginNewHistory()
+        states?[settings.dataDirectory] = keyspace
+        if states != nil, Standby.isInitialized(settings.dataDirectory) { return }
         do throws(RestoreError) {
             try seedDataDirectory(
                 settings, with: keyspace, at: position, members: Configuration(voters: settings.voters),
-                diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk()
+                diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()),
+                writesCheckpoint: states == nil, on: PosixDisk()
             ) { progress("written", $0, nil) }
         } catch {
             throw .failure(error.description)

@@ -18,6 +18,8 @@ public struct NamespaceBackups: Sendable {
 /// Creates the directories of the namespace replicas that a node of a restored cluster hosts.
 struct NamespaceRestore {
     var budget: RestoreBudget
+    /// Whether this process goes on to run the replicas.
+    var keepsStates: Bool = false
     private let configuration: NodeConfiguration
     private let memberList: MemberList
     /// The namespaces whose data is still needed, with their new replicas.
@@ -96,7 +98,7 @@ struct NamespaceRestore {
             voters: memberList.members.map(\.id))
         root.keyspace.discardHistory()
         try budget.check(needing: root.keyspace.memoryUsage.total + residentBytes + deferredBytes)
-        try root.seed(settings, progress)
+        try root.seed(settings, keepingIn: keepsStates ? configuration.promotedStates : nil, progress)
     }
 
     func needs(_ name: String) -> Bool { pending[name] != nil }
@@ -136,7 +138,8 @@ struct NamespaceRestore {
         try asStartError {
             try Files.createDirectory(ReplicaDirectory.parent(in: configuration.dataDirectory))
         }
-        try backup.seed(settings, progress)
+        let isKept: Bool = keepsStates && !namespace.isDeferred
+        try backup.seed(settings, keepingIn: isKept ? configuration.promotedStates : nil, progress)
         return backup.keyspace.memoryUsage.total
     }
 

@@ -54,7 +54,7 @@ package enum RestoreMarker {
             || hasOldRestoreMarker(in: directory, replicas: ReplicaDirectory.parent(in: directory))
     }
 
-    private static func checkUnused(_ configuration: NodeConfiguration) throws(StartError) {
+    static func checkUnused(_ configuration: NodeConfiguration) throws(StartError) {
         let directory: String = configuration.dataDirectory
         let hasLog: Bool =
             names(in: "\(directory)/log").contains { $0.hasSuffix(".log") }
@@ -67,7 +67,7 @@ package enum RestoreMarker {
     }
 
     /// The next restore or start overwrites the files of a root replica without an identity.
-    private static func removeContents(of directory: String) throws {
+    static func removeContents(of directory: String) throws {
         if names(in: directory).contains("identity") { try DataDirectory.disown(directory, on: PosixDisk()) }
         let parent: String = ReplicaDirectory.parent(in: directory)
         for name in names(in: parent) { try Files.removeRecursively("\(parent)/\(name)") }

@@ -5,42 +5,58 @@ import NodeCore
 import NodeSettings
 package import NodeStorage
 import Platform
-import Primitives
+package import Primitives
 import Replication
 package import Store
 import Workers
 
-/// Schedules the node's own backups (`--backup-to`): a full one at each interval, and incremental files in
+/// Schedules a replica's backups: a full one at each interval, and incremental files in
 /// between.
 package final class BackupCoordinator: LoopComponent {
+    private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
+
     package let environment: NodeEnvironment
-    private let core: ReplicaCore
-    private let mailbox: Mailbox<ReplicaInput>
-    private let diskQueue: WorkQueue<LogCommand>
+    let core: ReplicaCore
+    let mailbox: Mailbox<ReplicaInput>
+    let diskQueue: WorkQueue<LogCommand>
     private let backupQueue: WorkQueue<BackupCommand>
-    private let uploads: WorkerPool
+    let uploads: WorkerPool
     /// Returns why this node's state may be out of date; nil if it is up to date.
     private let reasonNotCurrent: () -> String?
     /// The schedule of full backups; nil if they are off.
-    package private(set) var schedule: BackupScheduler?
+    package internal(set) var schedule: BackupScheduler?
     /// The progress of incremental backups; nil until a full backup has started.
-    private var incremental: IncrementalScheduler?
-    /// Nil if scheduled backups are off.
-    package let lag: BackupLagMonitor?
+    var incremental: IncrementalScheduler?
+    package let lag: BackupLagMonitor
+    private let branches: BranchProposer
+    /// The version of the node's settings, and the branch, for which the schedule was made.
+    private var scheduledFor: (version: Int, branch: HistoryID?)
+    private let writer: UInt64
+    /// The hooks are registered only once backups are on, because they run in every turn.
+    private weak var unregistered: TurnScheduler?
+    /// Whether this process has listed the destination.
+    private var hasStarted: Bool = false
+    /// The histories that a standby site has taken over.
+    package var supersededHistories: [HistoryID] = []
+    private var seenRepairs: Int = 0
+    private var auditFailures: (count: Int, reason: String) = (0, "")
     /// Whether the first backup still waits for the replica to catch up, and for the history ID that tags it.
     private var awaitsHistory: Bool = true
     /// When the root replica next writes the node's marker.
     private var nextMarker: Instant = .zero
     private var wasRemoved: Bool = false
     private let clockSteps: ClockStepRecorder
-    private let manifest: ManifestWriter = ManifestWriter()
+    private(set) var manifest: ManifestWriter = ManifestWriter()
     private var auditor: BackupAuditor = BackupAuditor()
     /// The entry after which the incremental files must be written again, because some have vanished.
-    private var lostAfter: LogIndex?
+    var lostAfter: LogIndex?
     /// The other histories in the directory at the last audit.
     private var seenHistories: [HistoryID] = []
+    private var concurrentHistories: [HistoryID] = []
     /// What the catalogue says about this store; nil until the root group has a history ID.
-    package var description: StoreDescription?
+    package var description: StoreDescription? {
+        didSet { if schedule == nil { followSettings() } }
+    }
 
     init(
         services: RequestServices, mailbox: Mailbox<ReplicaInput>, diskQueue: WorkQueue<LogCommand>,
@@ -55,22 +71,50 @@ package final class BackupCoordinator: LoopComponent {
         self.backupQueue = backupQueue
         self.uploads = uploads
         self.reasonNotCurrent = reasonNotCurrent
-        lag = services.environment.configuration.scheduledBackups.map {
-            BackupLagMonitor(services: services, plan: $0, uploads: uploads)
-        }
+        self.writer = writer
+        lag = BackupLagMonitor(services: services, uploads: uploads)
+        branches = BranchProposer(services: services)
+        scheduledFor = (environment.configuration.backups.version, core.keyspace.backupBranch?.id)
+        makeSchedule(from: environment.startedAt)
+    }
+
+    private func makeSchedule(from start: Instant) {
         // After a restart, back up immediately, before compaction drops log entries that are not backed up
         // yet. A new group first commits its history ID (its random identity).
         let delay: Instant.TimeAmount = core.keyspace.historyID == nil ? .seconds(10) : .zero
         schedule = environment.configuration.scheduledBackups.map {
-            BackupScheduler(plan: $0, next: environment.startedAt + min($0.interval, delay))
+            BackupScheduler(plan: $0, next: start + min($0.interval, delay))
         }
         schedule?.writer = writer
     }
 
+    private var isOutdated: Bool {
+        scheduledFor != (configuration.backups.version, core.keyspace.backupBranch?.id)
+    }
+
+    /// Whether the files that are written now continue the history.
+    var mayWrite: Bool { branches.failure == nil && !branches.isFollowing && !isOutdated }
+
+    /// Starts afresh if the cluster's setting or the history has changed, once no file is being written.
+    private func followSettings() {
+        guard isOutdated, schedule?.isCopying != true, incremental?.next != .never else { return }
+        let branch: HistoryID? = core.keyspace.backupBranch?.id
+        if let branch, branch != scheduledFor.branch, schedule != nil, configuration.namespace == nil {
+            report(.notice("the backups continue as the new history \(branch)"))
+        }
+        scheduledFor = (configuration.backups.version, branch)
+        makeSchedule(from: now)
+        (incremental, lostAfter, seenHistories, concurrentHistories) = (nil, nil, [], [])
+        (manifest, auditor, auditFailures, nextMarker) = (ManifestWriter(), BackupAuditor(), (0, ""), .zero)
+        branches.reset()
+        lag.restart(with: schedule?.plan)
+        if let scheduler = unregistered.take() { register(with: scheduler) }
+    }
+
     package func register(with scheduler: TurnScheduler) {
-        guard schedule != nil else { return }
+        guard schedule != nil else { return unregistered = scheduler }
         clockSteps.register(with: scheduler)
-        lag?.register(with: scheduler)
+        lag.register(with: scheduler)
         scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
         scheduler.on(.timers) { [self] in
             if core.isRemoved, !wasRemoved {
@@ -81,6 +125,7 @@ package final class BackupCoordinator: LoopComponent {
                 awaitsHistory = false
                 schedule?.skipInitialDelay(at: now)
             }
+            if schedule?.next ?? .never <= now { followSettings() }
             advanceFullBackup()
             advanceIncremental()
         }
@@ -88,7 +133,7 @@ package final class BackupCoordinator: LoopComponent {
 
     package var stats: [any DiagnosticCheck] {
         let checks: [(any DiagnosticCheck)?] = [
-            schedule?.stats(since: environment.startedAt, at: now, lag: lag?.age ?? .zero), sharedLocation,
+            schedule?.stats(since: environment.startedAt, at: now, lag: lag.age), sharedLocation,
         ]
         return checks.compactMap { $0 }
     }
@@ -114,24 +159,29 @@ package final class BackupCoordinator: LoopComponent {
     package func source(with locks: LockDelay) -> BackupSource {
         let isIntact: Bool = schedule.map { $0.written != nil && !$0.isCopying && $0.failure == nil } ?? false
         var source: BackupSource = BackupSource(
-            namespace: configuration.namespace, history: core.keyspace.historyID,
+            namespace: configuration.namespace, history: core.keyspace.backupHistory,
             committed: core.keyspace.appliedIndex,
             completeUntil: currentAsOf ?? WallTime(milliseconds: 0),
-            copied: isIntact ? incremental?.last : nil, lag: lag?.age)
+            copied: isIntact && !isOutdated ? incremental?.last : nil, lag: schedule == nil ? nil : lag.age)
+        source.chain = core.keyspace.logChain
+        source.historyStart = core.keyspace.backupBranch?.index ?? .zero
+        source.conflict = isOutdated ? nil : branches.failure
         source.manifest = currentManifest
         source.manifest?.lockDelay = locks
         return source
     }
 
     /// The last time at which the replica is known to have applied everything that was committed.
-    private var currentAsOf: WallTime? {
+    var currentAsOf: WallTime? {
         let lag: Int64? = core.isReady ? 0 : core.lagMilliseconds
         return lag.map { WallTime(milliseconds: wall.milliseconds - $0) }
     }
 
-    private func owner(_ clock: BackupScheduler) -> BackupOwner {
+    private var history: HistoryID? { scheduledFor.branch ?? core.keyspace.historyID }
+
+    func owner(_ clock: BackupScheduler) -> BackupOwner {
         BackupOwner(
-            node: configuration.name, writer: clock.writer, history: core.keyspace.historyID)
+            node: configuration.name, writer: clock.writer, history: history)
     }
 
     private var currentManifest: BackupManifest? {
@@ -142,55 +192,100 @@ package final class BackupCoordinator: LoopComponent {
         return manifest
     }
 
+    /// The other histories that keep a restore from choosing this one.
     private var sharedLocation: SharedLocationStats? {
-        guard let destination = schedule?.plan.destination, !seenHistories.isEmpty,
-            configuration.namespace == nil,
-            core.keyspace.historyID != nil, core.keyspace.history.origin == nil
+        guard let destination = schedule?.plan.destination, configuration.namespace == nil,
+            core.keyspace.historyID != nil
         else { return nil }
-        return SharedLocationStats(destination: destination, histories: seenHistories.map(\.description))
+        let ancestors: [HistoryID] = core.keyspace.ancestors
+        // A superseded site may write its last files late.
+        let rivals: [HistoryID] = (core.keyspace.history.origin == nil ? seenHistories : concurrentHistories)
+            .filter { concurrentHistories.contains($0) || !ancestors.contains($0) }
+            .filter { !supersededHistories.contains($0) }
+        guard !rivals.isEmpty else { return nil }
+        return SharedLocationStats(destination: destination, histories: rivals.map(\.description))
     }
 
-    private func updateManifest() {
+    func updateManifest() {
         let old: BackupManifest? = manifest.current
-        guard let new = currentManifest, manifest.update(new) else { return }
+        guard mayWrite, let new = currentManifest, manifest.update(new) else { return }
         if new.store != old?.store || new.seenHistories != old?.seenHistories { auditor.expedite() }
         if new.clockSteps != old?.clockSteps ?? [] { flush() }
     }
 
     /// Checks that the destination can still restore what was written, and repairs it otherwise.
     private func audit(_ clock: inout BackupScheduler) {
-        guard clock.written != nil, let expected = lag?.restorable,
-            let (audit, isBroken) = auditor.advance(
-                clock.plan, for: owner(clock), manifest: manifest, expecting: expected, on: uploads, at: now)
+        let shards: Int = configuration.namespace == nil ? 1 : environment.replicaCount - 1
+        let hasWritten: Bool = clock.written != nil
+        guard
+            let (outcome, expected) = auditor.advance(
+                clock.plan, for: owner(clock), manifest: hasWritten && mayWrite ? manifest : nil,
+                expecting: hasWritten ? lag.restorable : .zero, among: shards, on: uploads, at: now)
         else { return }
-        if exchange(&seenHistories, with: audit.otherHistories) != audit.otherHistories {
-            updateManifest()
-            if let sharedLocation { report(.warning(sharedLocation.detail)) }
+        if case .failed(let reason) = outcome {
+            auditFailures = (auditFailures.count + 1, reason)
+            return
         }
-        guard isBroken else { return }
+        auditFailures.count = 0
+        let isAtStart: Bool = !exchange(&clock.isAudited, with: true) && !hasStarted
+        hasStarted = true
+        guard case .listed(let audit) = outcome else { return }
+        branches.examine(audit.coverage, isAtStart: isAtStart)
+        let oldRivals: String? = sharedLocation?.detail
+        concurrentHistories = audit.concurrentHistories
+        // Before the first backup, a listing can't tell which tags are of other histories.
+        if hasWritten, exchange(&seenHistories, with: audit.otherHistories) != audit.otherHistories {
+            updateManifest()
+        }
+        if let rivals = sharedLocation?.detail, rivals != oldRivals { report(.warning(rivals)) }
+        guard expected > .zero, !audit.coverage.reaches(expected) else { return }
+        if configuration.namespace == nil { clock.plan.identity.recordLoss() }
         report(.warning("backup files have vanished from \(clock.plan.destination): writing a full backup"))
-        lag?.recordLoss(leaving: audit.coverage)
+        lag.recordLoss(leaving: audit.coverage)
         lostAfter = audit.coverage.lastRestorable
         clock.copyFailure = "earlier files have vanished"
         clock.due = now
         flush()
     }
 
+    /// Reports a location that is missing, can't be listed, or has another log's files.
+    private func checkLocation(_ clock: inout BackupScheduler) {
+        let repairs: Int = clock.plan.identity.repairs
+        if exchange(&seenRepairs, with: repairs) != repairs {
+            auditor.expedite()
+            if clock.copyFailure != nil { clock.due = min(clock.due, now) }
+            if clock.incrementalFailure != nil { flush() }
+        }
+        branches.advance(in: description?.settings?.group, isCurrent: reasonNotCurrent() == nil)
+        // One failed listing of a destination that has worked may mean nothing.
+        let isUnlisted: Bool = auditFailures.count > (clock.isAudited ? 1 : 0)
+        let failure: String? =
+            clock.plan.identity.failure ?? branches.failure ?? (isUnlisted ? auditFailures.reason : nil)
+        if let failure, clock.locationFailure == nil, branches.failure == nil {
+            report(.warning("no backup in \(clock.plan.destination): \(failure)"))
+        } else if failure == nil, clock.locationFailure != nil, clock.copyFailure == nil {
+            report(.notice("backups to \(clock.plan.destination) are succeeding again"))
+        }
+        clock.locationFailure = failure
+        lag.unknownSince = failure == nil ? nil : lag.unknownSince ?? now
+    }
+
     /// Records how far this replica's files are complete.
     private func recordClaim() {
-        guard schedule?.written != nil, let history = core.keyspace.historyID, let copied = incremental?.last
+        guard schedule?.written != nil, mayWrite, let history, let copied = incremental?.last
         else { return }
         let until: WallTime? = copied >= core.keyspace.appliedIndex ? currentAsOf : nil
         schedule?.plan.claims.record(
-            .init(history: history, index: copied, until: until ?? WallTime(milliseconds: 0)), at: wall)
+            .init(
+                history: history, index: copied, until: until ?? WallTime(milliseconds: 0),
+                digest: core.keyspace.logChain.digest(at: copied)), at: wall)
     }
 
     /// The root replica writes down the claims of all replicas.
     private func advanceMarker(_ clock: BackupScheduler) {
         let plan: ScheduledBackups = clock.plan
         guard configuration.namespace == nil, !core.isRemoved, nextMarker <= now, clock.written != nil,
-            let history = core.keyspace.historyID,
-            let marker = plan.claims.beginWrite(for: history)
+            mayWrite, let history, let marker = plan.claims.beginWrite(for: history)
         else { return }
         nextMarker = now + plan.incrementalInterval
         let node: String = configuration.name
@@ -206,6 +301,7 @@ package final class BackupCoordinator: LoopComponent {
         guard let next = schedule?.next, next <= now, var clock = schedule else { return }
         defer { schedule = clock }
         clock.next = now + .seconds(1)
+        checkLocation(&clock)
         updateManifest()
         manifest.recordLocks(of: core.keyspace, onlyIfPending: true)
         recordClaim()
@@ -230,9 +326,19 @@ package final class BackupCoordinator: LoopComponent {
             return
         }
         guard !clock.isCopying else { return }
-        audit(&clock)
+        if !clock.plan.identity.isUndecided, clock.isAudited || clock.due <= now { audit(&clock) }
         guard clock.due <= now else {
             clock.next = min(clock.next, clock.due)
+            return
+        }
+        guard clock.isAudited, branches.isSettled, mayWrite else {
+            if clock.locationFailure == nil || branches.failure != nil {
+                clock.next = now + Self.pollInterval
+            }
+            return
+        }
+        if clock.requiredIndex == nil, clock.isRedundant(at: core.keyspace.appliedIndex, now) {
+            (clock.lastSuccess, clock.due) = (now, now + clock.plan.interval)
             return
         }
         if clock.requiredIndex == nil {
@@ -253,7 +359,8 @@ package final class BackupCoordinator: LoopComponent {
             position: newest, plan: clock.plan, owner: owner(clock), directory: configuration.dataDirectory,
             members: Set(memberList.members.map(\.name)), time: clock.dueSince.time,
             changesSince: incremental?.writingSince
-                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000), manifest: manifest)
+                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000), manifest: manifest,
+            chain: core.keyspace.logChain, applied: core.keyspace.appliedIndex)
         auditor.ignoreRunning()
         backupQueue.deliver(.copyScheduled(job))
     }
@@ -283,7 +390,7 @@ package final class BackupCoordinator: LoopComponent {
     func recordFullBackup(_ progress: BackupProgress?, _ failure: String?) {
         guard var clock = schedule else { return }
         defer { schedule = clock }
-        if let progress { lag?.record(progress) }
+        if let progress { lag.record(progress) }
         switch progress {
         case nil: fail(&clock, failure ?? "")
         case .began(let base, let coverage, let isFirst):
@@ -306,6 +413,7 @@ package final class BackupCoordinator: LoopComponent {
             }
             (clock.copyFailure, clock.retentionFailure, clock.isOverdue) = (nil, retentionFailure, false)
             (clock.written, clock.lastSuccess, clock.isCopying) = (base, now, false)
+            if exchange(&clock.lastRun, with: clock.dueSince.instant) == .zero { auditor.expedite() }
             clock.due = min(clock.due, clock.dueSince.instant + clock.plan.interval)
             clock.next = min(clock.next, clock.due)
             incremental?.maySkip = clock.incrementalFailure != nil
@@ -316,137 +424,7 @@ package final class BackupCoordinator: LoopComponent {
         report(.warning("no backup in \(clock.plan.destination): \(reason)"))
         (clock.copyFailure, clock.requiredIndex, clock.isCopying) = (reason, nil, false)
         clock.base = clock.written ?? (clock.isFirst ? nil : clock.base)
+        auditor.expedite()
         clock.due = now + min(BackupScheduler.retryDelay, clock.plan.interval)
-    }
-
-    /// Starts incremental backups when a full backup begins. They continue the destination's files as far as
-    /// the log allows, so that a restart or a move leaves no gap.
-    private func beginIncremental(after base: BackupBase, continuing coverage: BackupCoverage?) {
-        guard incremental == nil else { return }
-        var clock = IncrementalScheduler(after: base.id, at: now)
-        let logBase: LogIndex = LogIndex(core.raft.firstIndex.rawValue - 1)
-        if let last = coverage?.gap(before: logBase) { reportGap(after: last, "the log was compacted") }
-        if let start = coverage?.resumeIndex(logBase: logBase) { rewind(&clock, to: start) }
-        incremental = clock
-    }
-
-    /// Continues after an earlier entry, if the log still has it.
-    private func rewind(_ clock: inout IncrementalScheduler, to start: LogIndex) {
-        guard start < clock.last, start.next >= core.raft.firstIndex, let term = core.raft.term(at: start)
-        else { return }
-        clock.last = start
-        clock.link =
-            start >= core.raft.firstIndex ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
-    }
-
-    /// Starts reading the log entries that have not been copied yet.
-    private func advanceIncremental() {
-        guard let next = incremental?.next, next <= now, var clock = incremental, let full = schedule
-        else { return }
-        // Incremental files can only be restored on top of a full backup, so stop if there is none.
-        guard full.base != nil else { return stopIncremental() }
-        defer { incremental = clock }
-        if clock.target == nil, let start = lostAfter.take() { rewind(&clock, to: start) }
-        let target = clock.target ?? (core.keyspace.appliedIndex, currentAsOf)
-        guard clock.last < target.index else {
-            clock.next = now + full.plan.incrementalInterval
-            return
-        }
-        (clock.target, clock.next) = (target, .never)
-        diskQueue.deliver(.inspect(token: IncrementalScheduler.token, clock.unread..<target.index.next))
-    }
-
-    /// Handles a batch of entries read from the log.
-    func appendEntries(_ entries: [Entry]) {
-        guard var clock = incremental, let target = clock.target, let full = schedule else { return }
-        guard let base = full.base else { return stopIncremental() }
-        var entries = entries[...]
-        if entries.first?.index != clock.unread {
-            // The log was compacted past the next entry to read. Write the entries gathered so far, or skip
-            // ahead if there are none.
-            guard !clock.gathered.isEmpty else {
-                return skipIncremental(after: clock.last, "the log was compacted")
-            }
-            entries = []
-        }
-        let wasCut = entries.isEmpty
-        if clock.link == nil { clock.link = entries.popFirst().map { IncrementalFile.PreviousEntry($0) } }
-        clock.gathered += entries
-        clock.bytes += entries.reduce(0) { $0 + $1.payload.count + 32 }
-        let isComplete = clock.unread > target.index
-        guard isComplete || wasCut || clock.bytes >= IncrementalScheduler.maxBytes, let link = clock.link,
-            let last = clock.gathered.last
-        else {
-            clock.next = now
-            incremental = clock
-            return
-        }
-        // The file is complete only up to 1 ms before its last entry's timestamp, because later entries may
-        // have the same timestamp.
-        let lastTime = clock.gathered.reversed().lazy.compactMap(\.commandTime).first
-        var until = WallTime(milliseconds: (lastTime ?? base.id.time).milliseconds - 1)
-        if isComplete, let time = target.time { until = max(until, time) }
-        let owner = owner(full)
-        let origin = IncrementalFile.Origin(
-            writer: owner.writer, history: owner.history, base: base.id, previous: link)
-        let name = owner.name(.changes(first: clock.last.next.rawValue, last: last.index.rawValue), at: wall)
-        let copy = IncrementalCopy(
-            changes: IncrementalFile(
-                header: IncrementalFile.Header(cluster: memberList.cluster, until: until, origin: origin),
-                entries: clock.gathered),
-            name: name, plan: full.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox,
-            manifest: manifest)
-        (clock.gathered, clock.bytes, clock.target) = ([], 0, nil)
-        (clock.writingSince, clock.writingLink) = (name.time, IncrementalFile.PreviousEntry(last))
-        clock.isUrgent = clock.isUrgent || !isComplete
-        incremental = clock
-        updateManifest()
-        manifest.recordLocks(of: core.keyspace)
-        uploads.run { copy.run() }
-    }
-
-    /// Handles the result of writing an incremental file. After a failure its entries are read again.
-    func recordIncremental(upTo last: LogIndex?, _ failure: String?) {
-        guard var clock = incremental, let plan = schedule?.plan else { return }
-        schedule?.incrementalFailure = failure.map { "the incremental backup failed: \($0)" }
-        if let failure { report(.warning("incremental backup to \(plan.destination) failed: \(failure)")) }
-        if let last {
-            lag?.recordIncremental(after: clock.last, upTo: last)
-            (clock.last, clock.link) = (last, clock.writingLink)
-        } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
-            return skipIncremental(after: clock.last, "the incremental files could not be written")
-        }
-        clock.next = clock.isUrgent && last != nil ? now : now + plan.incrementalInterval
-        (clock.writingSince, clock.isUrgent, clock.maySkip) = (nil, false, false)
-        incremental = clock
-    }
-
-    /// Leaves the log entries after `last` out of the incremental files. Only a full backup will contain
-    /// their effects.
-    private func skipIncremental(after last: LogIndex, _ reason: String) {
-        guard var full = schedule else { return }
-        reportGap(after: last, reason)
-        if let base = full.base, base.id.position.index > last {
-            incremental = IncrementalScheduler(after: base.id, at: now)
-            full.incrementalFailure = nil
-        } else {
-            (incremental, full.hasGap) = (nil, true)
-            full.incrementalFailure = "the incremental backup failed: \(reason)"
-            full.due = min(full.due, full.dueSince.instant + full.plan.incrementalInterval)
-        }
-        schedule = full
-    }
-
-    private func reportGap(after last: LogIndex, _ reason: String) {
-        guard let destination = schedule?.plan.destination else { return }
-        report(
-            .warning(
-                "the incremental files in \(destination) have a gap after log entry \(last), "
-                    + "because \(reason); incremental backups continue after a full backup"))
-    }
-
-    private func stopIncremental() {
-        incremental = nil
-        schedule?.incrementalFailure = nil
     }
 }

@@ -27,6 +27,8 @@ struct BackupJob: Sendable {
     /// deleted.
     let changesSince: WallTime
     var manifest: ManifestWriter = ManifestWriter()
+    var chain: LogChain = LogChain()
+    var applied: LogIndex = LogIndex(.max)
 }
 
 /// Copies one snapshot to the backup destination.
@@ -92,6 +94,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
             retentionFailure = error.description
         }
         let present: [BackupFileName] = names.compactMap { BackupFileName($0) }
+        if let file = job.foreignFile(among: present) { throw BackupError("\(file.text) is of another log") }
         destination.restrictPermissions()
         let spanBase: BackupFileName? = job.spanBase(among: present)
         destination.removeUnfinished {
@@ -99,7 +102,8 @@ struct BackupCopy: ~Copyable, PoolWorker {
         }
         var ownFiles = present.filter(job.owner.owns)
         let name = job.owner.name(
-            .full(index: job.position.index.rawValue, term: job.position.term.rawValue), at: job.time)
+            .full(index: job.position.index.rawValue, term: job.position.term.rawValue), at: job.time,
+            in: job.chain)
         let coverage: BackupCoverage? =
             retentionFailure == nil ? BackupCoverage(present, for: job.owner) : nil
         reports.deliver(
@@ -182,6 +186,14 @@ extension BackupJob {
             retention.count = min(retention.count, ownFiles.count { $0.isFull && $0.time >= changedAt })
         }
         return retention.expired(ownFiles, at: time)
+    }
+
+    /// Returns a file of another log, for which retention would delete this log's backups.
+    func foreignFile(among files: [BackupFileName]) -> BackupFileName? {
+        let ahead: [BackupFileName] =
+            files.filter { $0.isFull && owner.owns($0) } + [spanBase(among: files)].compactMap(\.self)
+        return BackupCoverage(files, for: owner).contradiction(of: chain, upTo: position.index)
+            ?? ahead.first { $0.last > applied.rawValue }
     }
 
     func isFresh(_ file: BackupFileName) -> Bool {

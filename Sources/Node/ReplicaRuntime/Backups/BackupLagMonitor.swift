@@ -19,7 +19,10 @@ package final class BackupLagMonitor: LoopComponent {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let uploads: WorkerPool
-    private let plan: ScheduledBackups
+    private var plan: ScheduledBackups?
+    private var origin: WallTime = WallTime(milliseconds: 0)
+    /// Since when the state of the destination is unknown.
+    var unknownSince: Instant?
     private var lag: BackupLag = BackupLag(origin: .zero)
     /// Whether the replica begins a history, so that no write is older than its start.
     private var isFounder: Bool
@@ -28,11 +31,11 @@ package final class BackupLagMonitor: LoopComponent {
     private var handoverEnd: Instant?
     private var watermark: BackupWatermark?
 
-    init(services: RequestServices, plan: ScheduledBackups, uploads: WorkerPool) {
+    init(services: RequestServices, uploads: WorkerPool) {
         environment = services.environment
         core = services.core
         self.uploads = uploads
-        self.plan = plan
+        plan = services.environment.configuration.scheduledBackups
         isFounder = services.core.raft.lastIndex == .zero || services.core.keyspace.history.isPendingRestore
         if !isFounder { watermark = services.records.watermark }
         // The age of the default namespace is unknown.
@@ -48,6 +51,16 @@ package final class BackupLagMonitor: LoopComponent {
         start(origin: createdAt)
     }
 
+    /// Forgets the earlier backups, because the history or the settings have changed.
+    func restart(with plan: ScheduledBackups?) {
+        if isFounder {
+            origin = WallTime(milliseconds: wall.milliseconds - (now - environment.startedAt).milliseconds)
+        }
+        (self.plan, isFounder, watermark, unknownSince) = (plan, false, nil, nil)
+        start(origin: origin)
+        saveWatermark()
+    }
+
     package func register(with scheduler: TurnScheduler) {
         scheduler.on(.afterEffects) { [self] in sample() }
     }
@@ -55,9 +68,11 @@ package final class BackupLagMonitor: LoopComponent {
     /// An upper bound of the age of the oldest applied write that the destination lacks, or the replica's
     /// uptime if none is known.
     package var age: Instant.TimeAmount {
+        guard plan != nil else { return .zero }
         sample()
         refine()
         let age: Instant.TimeAmount = lag.age(at: now)
+        if let unknownSince, age < now - unknownSince { return now - unknownSince }
         let isUnknown: Bool = lag.completeUntil < instant(of: Self.firstKnownTime)
         return isUnknown || now < handoverEnd ?? .zero ? min(age, now - environment.startedAt) : age
     }
@@ -90,6 +105,7 @@ package final class BackupLagMonitor: LoopComponent {
     }
 
     private func start(origin: WallTime) {
+        self.origin = origin
         lag = BackupLag(origin: isFounder ? now : instant(of: origin))
         guard let watermark else { return }
         lag.recordRestorable(watermark.index)
@@ -124,7 +140,7 @@ package final class BackupLagMonitor: LoopComponent {
     }
 
     private func saveWatermark() {
-        guard lag.restorable != watermark?.index else { return }
+        guard let plan, lag.restorable != watermark?.index else { return }
         let time: WallTime = WallTime(
             milliseconds: wall.milliseconds - (now - lag.completeUntil).milliseconds)
         let saved: BackupWatermark = BackupWatermark(index: lag.restorable, time: time)

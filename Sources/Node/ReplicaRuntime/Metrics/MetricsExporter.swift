@@ -78,7 +78,7 @@ package final class MetricsExporter: EnvironmentAccess {
         if let faultControl { metrics.record(faultControl.table) }
         if let serverSecrets { metrics.record(serverSecrets) }
         if let schedule = backups.schedule {
-            let lag: Instant.TimeAmount = max(backups.lag?.age ?? .zero, namespaces.backupLag)
+            let lag: Instant.TimeAmount = max(backups.lag.age, namespaces.backupLag)
             metrics.record(schedule, lag: lag, since: environment.startedAt, at: now)
         }
         let sample = StatusMetrics.Sample(

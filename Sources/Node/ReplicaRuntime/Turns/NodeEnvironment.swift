@@ -19,6 +19,8 @@ import Store
         case reload
         /// The cluster has removed this host in its absence, according to the member at this URL.
         case rejoin(through: String)
+        /// A standby site has taken over from this history, so the node ends instead.
+        case superseded(HistoryID)
     }
 
     /// Why an intact replica must be opened again at once. It is the ``failure`` of a namespace's replica.
@@ -76,6 +78,7 @@ import Store
     }
 
     package var needsRestart: Bool { restart != nil }
+    package var isSuperseded: Bool { if case .superseded = restart { true } else { false } }
     package var isStopping: Bool { runState != .running }
     package var isDraining: Bool { runState == .draining }
 }

@@ -5,6 +5,7 @@ import Text
 /// A public key, written as `age1…`.
 package struct AgeRecipient: Hashable, Sendable {
     package let publicKey: [UInt8]
+    package let text: String
 
     /// Parses a recipient. An error does not repeat the text, which could be a secret key.
     package init(_ text: String) throws(AgeError) {
@@ -23,6 +24,7 @@ package struct AgeRecipient: Hashable, Sendable {
             throw .invalidKey("OpenSSL does not accept this key for X25519")
         }
         publicKey = key
+        self.text = text.lowercased()
     }
 
     /// Parses a file with one recipient on each line.

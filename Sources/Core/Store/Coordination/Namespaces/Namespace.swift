@@ -181,6 +181,8 @@ package struct NamespaceChange: ActionResult, FieldCodable {
 extension RowKey {
     /// Whether the row is a namespace in the catalogue, or the restore of one.
     package var isNamespace: Bool { kind == .namespace || kind == .restoreJob }
+    /// Whether the row says where or under which history the cluster is backed up.
+    package var isAboutBackups: Bool { kind == .backupSetting || kind == .backupBranch }
 }
 
 extension Keyspace {

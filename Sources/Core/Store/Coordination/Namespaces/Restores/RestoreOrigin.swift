@@ -20,11 +20,11 @@ extension Keyspace {
         history.origin == nil ? nil : coordination.value(RowKey(.restoreOrigin))
     }
 
-    /// The histories that this one was restored from, the parent first. Restores below level 5 record none.
-    package var ancestors: [HistoryID] { restoreOrigin?.ancestors ?? [] }
+    /// The histories that ``backupHistory`` continues, the parent first. Restores below level 5 record none.
+    package var ancestors: [HistoryID] { (backupBranch?.ancestors ?? []) + (restoreOrigin?.ancestors ?? []) }
 
     mutating func recordRestoreOrigin() {
-        let all: [HistoryID] = (history.id.map { [$0] } ?? []) + ancestors
+        let all: [HistoryID] = (backupHistory.map { [$0] } ?? []) + ancestors
         coordination.set(
             RowKey(.restoreOrigin),
             RestoreOrigin(ancestors: Array(all.prefix(RestoreOrigin.maxAncestors)), revision: revision))

@@ -1,0 +1,185 @@
+package import BackupStorage
+import Platform
+package import Primitives
+import Store
+
+/// Makes a standby site take over. It needs only the location, and can be repeated after any interruption.
+///
+/// It asks the standby nodes for their status, records the succession, waits until they have read the old
+/// site's last files, and writes the cut from which all of them continue.
+package struct Promotion {
+    package struct Outcome {
+        package let clusterName: String
+        /// No write before this time is missing.
+        package let completeUntil: WallTime
+        /// Whether all nodes of the old site have confirmed that they have stopped.
+        package let hasOldSiteStopped: Bool
+        package let warnings: [String]
+    }
+
+    private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
+    /// How long a standby node may take to answer, once a majority has.
+    private static let answerTimeout: Instant.TimeAmount = .seconds(2)
+    private static let requestTimeout: Instant.TimeAmount = .seconds(10)
+    private static let stepTimeout: Instant.TimeAmount = .seconds(120)
+
+    /// Chooses among several standby sites.
+    package var clusterName: String?
+    /// Confirms the followed history, if others may be current.
+    package var history: HistoryID?
+    /// Whether the standby may lack writes that the location is known to have had.
+    package var allowsLoss: Bool = false
+    private let location: String
+    private let sites: SiteDirectory
+
+    package init(_ location: String, variables: (String) -> String?) throws(BackupError) {
+        self.location = location
+        sites = SiteDirectory(in: try BackupTarget(location, variables: variables))
+    }
+
+    package func run(onProgress: (String) -> Void) throws -> Outcome {
+        let (cluster, statuses) = try chooseSite()
+        guard let status = statuses.values.first(where: \.isLoaded) else { throw notLoaded(statuses) }
+        let succession: SiteRecord.Succession = .init(
+            of: status.identity, history: status.history, by: cluster)
+        if try !sites.list().contains(.succession(succession)) {
+            try check(statuses, follow: succession)
+            try record(succession)
+        }
+        onProgress("the succession is recorded; waiting for the old site's last writes")
+        let reports: [StandbyStatus] = try awaitReports(of: Array(statuses.keys), in: cluster, succession)
+        let cut: PromotionCut = try sites.read(.cut(succession.identity)) ?? PromotionCut(of: reports)
+        try sites.write(.cut(succession.identity), cut)
+        try wait(for: "the new site to serve; see the logs of its nodes") {
+            try sites.list().contains(.serving(succession.identity))
+        }
+        let problems: [String] = Set(reports.flatMap(\.problems).map { "\($0.name): \($0.message)" }).sorted()
+        return Outcome(
+            clusterName: status.clusterName,
+            completeUntil: reports.map(\.completeUntil).min() ?? status.completeUntil,
+            hasOldSiteStopped: reports.allSatisfy(\.hasSeenStop),
+            warnings: problems + cut.omitted.map { "the namespace \($0) was left out" })
+    }
+
+    /// Returns the standby site, and the status of its running nodes by name.
+    private func chooseSite() throws -> (ClusterID, [String: StandbyStatus]) {
+        let records: Set<SiteRecord> = try sites.list()
+        let nodes: [SiteRecord] = records.standbyNodes
+        guard !nodes.isEmpty else {
+            throw BackupError(
+                "no standby follows \(location); after a promotion, its nodes are no longer standbys")
+        }
+        for case .request(let old) in records { try sites.remove(.request(old)) }
+        let request: UInt64 = max(1, Entropy.seed())
+        try sites.write(.request(request))
+        defer { try? sites.remove(.request(request)) }
+        let start: Instant = Clock.now()
+        while true {
+            var answers: [ClusterID: [String: StandbyStatus]] = [:]
+            for (record, status) in try read(nodes) where status.request == request {
+                if case .standby(let cluster, let node) = record {
+                    answers[cluster, default: [:]][node] = status
+                }
+            }
+            let ready: [ClusterID: [String: StandbyStatus]] = answers.filter { _, statuses in
+                statuses.values.allSatisfy {
+                    clusterName ?? $0.clusterName == $0.clusterName && statuses.count * 2 > $0.memberCount
+                }
+            }
+            let waited: Instant.TimeAmount = Clock.now() - start
+            let isComplete: Bool = answers.values.reduce(0) { $0 + $1.count } == nodes.count
+            if isComplete || waited > (ready.isEmpty ? Self.requestTimeout : Self.answerTimeout) {
+                if let site = ready.first, ready.count == 1 { return site }
+                let found: String = answers.values.map { statuses in
+                    let first: StandbyStatus = statuses.values.first ?? StandbyStatus()
+                    return "\(first.clusterName) (\(statuses.count) of \(first.memberCount) nodes)"
+                }.sorted().joined(separator: ", ")
+                throw BackupError(
+                    (ready.isEmpty
+                        ? "no standby site\(clusterName.map { " named \($0)" } ?? "") has a running majority"
+                        : "several standby sites follow \(location): choose one with --cluster-name")
+                        + (found.isEmpty ? "" : "; these have answered: \(found)"))
+            }
+            CurrentThread.sleep(for: Self.pollInterval)
+        }
+    }
+
+    private func read(_ nodes: [SiteRecord]) throws -> [(SiteRecord, StandbyStatus)] {
+        try nodes.concurrentMap(limit: 8) { [sites] record -> (SiteRecord, StandbyStatus)? in
+            try sites.read(record).map { (record, $0) }
+        }.compactMap(\.self)
+    }
+
+    private func notLoaded(_ statuses: [String: StandbyStatus]) -> BackupError {
+        let problem: String? = statuses.values.flatMap(\.problems).first?.message
+        return BackupError(
+            problem.map { "the standby can't load the backups: \($0)" }
+                ?? "the standby is still loading the backups: try again when parley_standby_ready is 1")
+    }
+
+    /// Throws unless the standby could serve, because the succession stops the old site.
+    private func check(_ statuses: [String: StandbyStatus], follow succession: SiteRecord.Succession) throws {
+        let loaded: [StandbyStatus] = statuses.values.filter {
+            $0.isLoaded && $0.history == succession.history
+        }
+        guard loaded.allSatisfy({ loaded.count * 2 > $0.memberCount }) else { throw notLoaded(statuses) }
+        guard history ?? succession.history == succession.history else {
+            throw BackupError(
+                "the standby follows the history \(succession.history): restart its nodes with --standby-history"
+            )
+        }
+        if history == nil, let rival = loaded.flatMap(\.rivals).first {
+            throw BackupError(
+                "the standby follows the history \(succession.history), but \(rival) may be the current one "
+                    + "(see parley backup list): confirm with --history \(succession.history), or restart its "
+                    + "nodes with --standby-history")
+        }
+        try checkComplete(loaded)
+    }
+
+    private func checkComplete(_ statuses: [StandbyStatus]) throws {
+        guard !allowsLoss, let problem = statuses.flatMap(\.problems).first else { return }
+        throw BackupError(
+            "the standby lacks writes of \(problem.name): \(problem.message); try again, or add --allow-loss "
+                + "to continue without them")
+    }
+
+    /// Of two commands that record different successors at once, at least one sees the other's record.
+    private func record(_ succession: SiteRecord.Succession) throws {
+        func hasRival() throws -> Bool {
+            try sites.list().successions.contains { $0.identity == succession.identity && $0 != succession }
+        }
+        if try !hasRival() {
+            try sites.write(.succession(succession))
+            guard try hasRival() else { return }
+            try sites.remove(.succession(succession))
+        }
+        throw BackupError("another standby site is taking over from this cluster")
+    }
+
+    private func awaitReports(of nodes: [String], in cluster: ClusterID, _ succession: SiteRecord.Succession)
+        throws -> [StandbyStatus]
+    {
+        var reports: [StandbyStatus] = []
+        var majoritySince: Instant?
+        try wait(for: "the standby nodes to read the last files") {
+            reports = try read(nodes.map { .standby(cluster, node: $0) }).map(\.1).filter {
+                $0.isFrozen && $0.history == succession.history
+            }
+            guard let first = reports.first, reports.count * 2 > first.memberCount else { return false }
+            let since: Instant = majoritySince ?? Clock.now()
+            majoritySince = since
+            return reports.count == nodes.count || Clock.now() - since > Self.answerTimeout
+        }
+        try checkComplete(reports)
+        return reports
+    }
+
+    private func wait(for subject: String, until isDone: () throws -> Bool) throws {
+        let deadline: Instant = Clock.now() + Self.stepTimeout
+        while try !isDone() {
+            guard Clock.now() < deadline else { throw BackupError("timed out waiting for \(subject)") }
+            CurrentThread.sleep(for: Self.pollInterval)
+        }
+    }
+}

@@ -1,0 +1,147 @@
+// Copies the log entries between the full backups.
+import BackupStorage
+import Consensus
+import NodeCore
+import NodeSettings
+import NodeStorage
+import Platform
+import Primitives
+import Replication
+import Store
+import Workers
+
+extension BackupCoordinator {
+    /// Starts incremental backups when a full backup begins. They continue the destination's files as far as
+    /// the log allows, so that a restart or a move leaves no gap.
+    func beginIncremental(after base: BackupBase, continuing coverage: BackupCoverage?) {
+        guard incremental == nil else { return }
+        var clock = IncrementalScheduler(after: base.id, at: now)
+        let logBase: LogIndex = LogIndex(core.raft.firstIndex.rawValue - 1)
+        if let last = coverage?.gap(before: logBase) { reportGap(after: last, "the log was compacted") }
+        if let start = coverage?.resumeIndex(logBase: logBase) { rewind(&clock, to: start) }
+        incremental = clock
+    }
+
+    /// Continues after an earlier entry, if the log still has it.
+    private func rewind(_ clock: inout IncrementalScheduler, to start: LogIndex) {
+        guard start < clock.last, start.next >= core.raft.firstIndex, let term = core.raft.term(at: start)
+        else { return }
+        clock.last = start
+        clock.link =
+            start >= core.raft.firstIndex ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
+    }
+
+    /// Starts reading the log entries that have not been copied yet.
+    func advanceIncremental() {
+        guard let next = incremental?.next, next <= now, var clock = incremental, let full = schedule
+        else { return }
+        // Incremental files can only be restored on top of a full backup, so stop if there is none.
+        guard full.base != nil else { return stopIncremental() }
+        defer { incremental = clock }
+        guard mayWrite else { return clock.next = now + .seconds(1) }
+        if clock.target == nil, let start = lostAfter.take() { rewind(&clock, to: start) }
+        let target = clock.target ?? (core.keyspace.appliedIndex, currentAsOf)
+        guard clock.last < target.index else {
+            clock.next = now + full.plan.incrementalInterval
+            return
+        }
+        (clock.target, clock.next) = (target, .never)
+        diskQueue.deliver(.inspect(token: IncrementalScheduler.token, clock.unread..<target.index.next))
+    }
+
+    /// Handles a batch of entries read from the log.
+    func appendEntries(_ entries: [Entry]) {
+        guard var clock = incremental, let target = clock.target, let full = schedule else { return }
+        guard let base = full.base else { return stopIncremental() }
+        var entries = entries[...]
+        if entries.first?.index != clock.unread {
+            // The log was compacted past the next entry to read. Write the entries gathered so far, or skip
+            // ahead if there are none.
+            guard !clock.gathered.isEmpty else {
+                return skipIncremental(after: clock.last, "the log was compacted")
+            }
+            entries = []
+        }
+        let wasCut = entries.isEmpty
+        if clock.link == nil { clock.link = entries.popFirst().map { IncrementalFile.PreviousEntry($0) } }
+        clock.gathered += entries
+        clock.bytes += entries.reduce(0) { $0 + $1.payload.count + 32 }
+        let isComplete = clock.unread > target.index
+        guard isComplete || wasCut || clock.bytes >= IncrementalScheduler.maxBytes, let link = clock.link,
+            let last = clock.gathered.last
+        else {
+            clock.next = now
+            incremental = clock
+            return
+        }
+        // The file is complete only up to 1 ms before its last entry's timestamp, because later entries may
+        // have the same timestamp.
+        let lastTime = clock.gathered.reversed().lazy.compactMap(\.commandTime).first
+        var until = WallTime(milliseconds: (lastTime ?? base.id.time).milliseconds - 1)
+        if isComplete, let time = target.time { until = max(until, time) }
+        let owner = owner(full)
+        let origin = IncrementalFile.Origin(
+            writer: owner.writer, history: owner.history, base: base.id, previous: link)
+        let name = owner.name(
+            .changes(first: clock.last.next.rawValue, last: last.index.rawValue), at: wall,
+            in: core.keyspace.logChain)
+        let copy = IncrementalCopy(
+            changes: IncrementalFile(
+                header: IncrementalFile.Header(cluster: memberList.cluster, until: until, origin: origin),
+                entries: clock.gathered),
+            name: name, plan: full.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox,
+            manifest: manifest)
+        (clock.gathered, clock.bytes, clock.target) = ([], 0, nil)
+        (clock.writingSince, clock.writingLink) = (name.time, IncrementalFile.PreviousEntry(last))
+        clock.isUrgent = clock.isUrgent || !isComplete
+        incremental = clock
+        updateManifest()
+        manifest.recordLocks(of: core.keyspace)
+        uploads.run { copy.run() }
+    }
+
+    /// Handles the result of writing an incremental file. After a failure its entries are read again.
+    func recordIncremental(upTo last: LogIndex?, _ failure: String?) {
+        guard var clock = incremental, let plan = schedule?.plan else { return }
+        schedule?.incrementalFailure = failure.map { "the incremental backup failed: \($0)" }
+        if let failure { report(.warning("incremental backup to \(plan.destination) failed: \(failure)")) }
+        if let last {
+            lag.recordIncremental(after: clock.last, upTo: last)
+            (clock.last, clock.link) = (last, clock.writingLink)
+        } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
+            return skipIncremental(after: clock.last, "the incremental files could not be written")
+        }
+        clock.next = clock.isUrgent && last != nil ? now : now + plan.incrementalInterval
+        (clock.writingSince, clock.isUrgent, clock.maySkip) = (nil, false, false)
+        incremental = clock
+    }
+
+    /// Leaves the log entries after `last` out of the incremental files. Only a full backup will contain
+    /// their effects.
+    private func skipIncremental(after last: LogIndex, _ reason: String) {
+        guard var full = schedule else { return }
+        reportGap(after: last, reason)
+        if let base = full.base, base.id.position.index > last {
+            incremental = IncrementalScheduler(after: base.id, at: now)
+            full.incrementalFailure = nil
+        } else {
+            (incremental, full.hasGap) = (nil, true)
+            full.incrementalFailure = "the incremental backup failed: \(reason)"
+            full.due = min(full.due, full.dueSince.instant + full.plan.incrementalInterval)
+        }
+        schedule = full
+    }
+
+    private func reportGap(after last: LogIndex, _ reason: String) {
+        guard let destination = schedule?.plan.destination else { return }
+        report(
+            .warning(
+                "the incremental files in \(destination) have a gap after log entry \(last), "
+                    + "because \(reason); incremental backups continue after a full backup"))
+    }
+
+    private func stopIncremental() {
+        incremental = nil
+        schedule?.incrementalFailure = nil
+    }
+}
