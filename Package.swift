@@ -138,7 +138,10 @@ let package = Package(
         target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
         target(
             "Server/BackupStorage",
-            ["Primitives", "Text", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"]),
+            [
+                "Primitives", "Text", "HTTP", "JSON", "Store", "WAL", "Platform", "DiskIO", "Curl",
+                "Cryptography",
+            ]),
         target("Server/DNS", ["Primitives"], pure),
         target("Server/Admission", ["Primitives", "Store", "Cryptography", "Reservations"], pure),
         target("Server/JWT", ["Primitives", "Text", "JSON", "Store", "Cryptography"], pure),

@@ -105,7 +105,10 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     ],
     [
         "BackupStorage": (
-            ["Primitives", "Text", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"],
+            [
+                "Primitives", "Text", "HTTP", "JSON", "Store", "WAL", "Platform", "DiskIO", "Curl",
+                "Cryptography",
+            ],
             ["Glibc", "Synchronization"]
         ),
         "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),
@@ -306,9 +309,12 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [
         "Glibc": ["BackupDirectory.swift", "BackupFileSource.swift", "S3Credentials.swift"],
-        "Curl": ["S3Client.swift", "S3Signer.swift"],
+        "Curl": [
+            "S3Client.swift", "S3Response.swift", "S3Role.swift", "S3Signer.swift", "S3Transport.swift",
+        ],
         "Synchronization": [
             "BackupDirectory.swift", "BackupMarker.swift", "ManifestWriter.swift", "S3Bucket.swift",
+            "S3Role.swift", "S3Transport.swift",
         ],
     ],
     // Reads the process environment.

@@ -22,9 +22,16 @@ package protocol BackupDestination: AnyObject {
 
 /// A file that is being written. If it is released before ``finish()`` has succeeded, nothing of it is left.
 package protocol BackupUpload: AnyObject {
+    /// Announces the approximate size of the file, before its first chunk.
+    func expect(bytes: Int)
     func append(_ chunk: [UInt8]) throws
     /// Makes the file durable and visible.
     func finish() throws
+}
+
+extension BackupUpload {
+    /// Does nothing by default, because only a bucket needs the size, to choose that of the parts.
+    package func expect(bytes: Int) {}
 }
 
 private let chunkBytes: Int = 512 << 10
@@ -40,6 +47,7 @@ package struct SnapshotUpload {
 
     /// Copies the next chunk and returns its size, or completes the file and returns nil.
     package mutating func advance<D: Disk>(from source: borrowing WAL.CheckpointReader<D>) throws -> Int? {
+        if inspector.count == 0 { upload.expect(bytes: source.checkpoint.bytes) }
         let chunk: [UInt8] = try source.read(at: inspector.count, count: chunkBytes)
         guard !chunk.isEmpty else {
             try inspector.finish()
@@ -64,11 +72,12 @@ extension BackupDestination {
     }
 
     package func write(_ name: String, bytes: [UInt8]) throws {
-        var rest: ArraySlice<UInt8> = bytes[...]
-        try write(name) {
-            defer { rest = rest.dropFirst(chunkBytes) }
-            return rest.isEmpty ? nil : Array(rest.prefix(chunkBytes))
+        let upload: any BackupUpload = try create(name)
+        upload.expect(bytes: bytes.count)
+        for start in stride(from: 0, to: bytes.count, by: chunkBytes) {
+            try upload.append(Array(bytes[start...].prefix(chunkBytes)))
         }
+        try upload.finish()
     }
 
     package func write<D: Disk>(_ name: String, copying source: borrowing WAL.CheckpointReader<D>) throws {

@@ -3,7 +3,10 @@ import Platform
 
 /// The contents of one directory of a backup location.
 package struct BackupListing {
-    /// The size of each file by its name; 0 if the store reports none.
+    /// The size of a file for which the store reports none. Such a file must not be taken for an empty one.
+    package static let unknownSize: Int = -1
+
+    /// The size of each file by its name, or ``unknownSize``.
     package var files: [String: Int] = [:]
     package var directories: Set<String> = []
 }
@@ -45,9 +48,15 @@ final class DirectorySource: BackupFileSource {
         var listing: BackupListing = BackupListing()
         for name in names where filter.includes(name) {
             var status: stat = stat()
+            let entry: String = "\(path)/\(name)"
+            let failure: Int32 = entry.withCString { stat($0, &status) == 0 ? 0 : errno }
             // Retention may have deleted the file meanwhile.
-            if stat("\(path)/\(name)", &status) != 0, errno == ENOENT { continue }
-            if status.st_mode & S_IFMT == S_IFDIR {
+            if failure == ENOENT { continue }
+            if failure != 0 {
+                // It may be either, and reading it reports the cause.
+                listing.files[name] = BackupListing.unknownSize
+                listing.directories.insert(name)
+            } else if status.st_mode & S_IFMT == S_IFDIR {
                 listing.directories.insert(name)
             } else {
                 listing.files[name] = Int(status.st_size)

@@ -11,6 +11,8 @@ package final class EncryptedDestination: BackupDestination {
             encryptor = AgeEncryptor(recipients: recipients)
         }
 
+        func expect(bytes: Int) { upload.expect(bytes: bytes) }
+
         func append(_ chunk: [UInt8]) throws { try upload.append(encryptor.update(chunk)) }
 
         func finish() throws {

@@ -42,6 +42,14 @@ static inline CURLcode parley_curl_set_prerequest(CURL *handle, curl_prereq_call
     return curl_easy_setopt(handle, CURLOPT_PREREQFUNCTION, value);
 }
 
+static inline CURLcode parley_curl_set_progress(CURL *handle, curl_xferinfo_callback value) {
+    return curl_easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, value);
+}
+
+static inline CURLcode parley_curl_set_socket_observer(CURL *handle, curl_sockopt_callback value) {
+    return curl_easy_setopt(handle, CURLOPT_SOCKOPTFUNCTION, value);
+}
+
 static inline CURLcode parley_curl_set_tls_function(CURL *handle, curl_ssl_ctx_callback value) {
     return curl_easy_setopt(handle, CURLOPT_SSL_CTX_FUNCTION, value);
 }
@@ -100,6 +108,15 @@ static inline CURLMcode parley_curl_multi_set_timer_function(CURLM *multi, curl_
 static inline int64_t parley_unacknowledged(int socket) {
     int count = 0;
     return ioctl(socket, SIOCOUTQ, &count) == 0 ? count : 0;
+}
+
+/// The local port of an IPv4 or IPv6 socket; -1 for any other descriptor.
+static inline int parley_local_port(int socket) {
+    union { struct sockaddr any; struct sockaddr_in v4; struct sockaddr_in6 v6; } address;
+    socklen_t length = sizeof address;
+    if (getsockname(socket, &address.any, &length) != 0) return -1;
+    if (address.any.sa_family == AF_INET) return ntohs(address.v4.sin_port);
+    return address.any.sa_family == AF_INET6 ? ntohs(address.v6.sin6_port) : -1;
 }
 
 /// Copies an IP address into 16 bytes of space, and returns its length; 0 for another family.

@@ -17,6 +17,8 @@ public struct CurlRequest: Sendable {
     public var connectTimeout = Instant.TimeAmount.seconds(2)
     /// The timeout for the whole transfer, or nil for none.
     public var timeout: Instant.TimeAmount? = .seconds(30)
+    /// The longest time for which no byte may be sent or received, or nil for no limit.
+    package var stallTimeout: Instant.TimeAmount?
     /// The maximum size of the response body, in bytes.
     public var responseLimit = 64 * 1024 * 1024
 
@@ -65,12 +67,17 @@ public struct HTTPClient: ~Copyable {
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(state.pointee.errorText))
         easy.set(CURLOPT_PREREQDATA, UnsafeRawPointer(state))
         easy.setPrerequest(allowRequest)
+        easy.set(CURLOPT_XFERINFODATA, UnsafeRawPointer(state))
+        easy.set(CURLOPT_SOCKOPTDATA, UnsafeRawPointer(state))
+        _ = parley_curl_set_progress(easy.pointer, checkProgress)
+        _ = parley_curl_set_socket_observer(easy.pointer, recordSocket)
         state.pointee.tls = easy.use(files)
     }
 
     deinit {
         // Detach the error buffer first, because cleaning up the handle may still write to it.
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none)
+        easy.set(CURLOPT_NOPROGRESS, 1)
         state.pointee.sink.free()
         state.pointee.errorText.deallocate()
         state.deinitialize(count: 1)
@@ -103,6 +110,8 @@ public struct HTTPClient: ~Copyable {
 
     /// Sends a request and waits for the whole response.
     public mutating func perform(_ request: CurlRequest) throws(CurlError) -> CurlResponse {
+        // An idle client must not keep the buffer of a large response.
+        defer { state.pointee.sink.clear() }
         try run(request, consume: nil)
         return CurlResponse(
             status: easy.status, headers: state.pointee.headers, body: Array(state.pointee.sink.bytes))
@@ -139,6 +148,8 @@ public struct HTTPClient: ~Copyable {
         }
         state.pointee.begin(limit: request.responseLimit, consume: consume, handle: easy.pointer)
         state.pointee.mayResend = request.method == "GET" || request.method == "HEAD"
+        state.pointee.stall.begin(timeout: request.stallTimeout)
+        easy.set(CURLOPT_NOPROGRESS, request.stallTimeout == nil ? 1 : 0)
         easy.set(CURLOPT_URL, request.url)
         easy.set(CURLOPT_CONNECTTIMEOUT_MS, Int(request.connectTimeout.milliseconds))
         easy.set(CURLOPT_TIMEOUT_MS, request.timeout.map { max(1, Int($0.milliseconds)) } ?? 0)
@@ -153,6 +164,12 @@ public struct HTTPClient: ~Copyable {
             code = send(request)
         }
         easy.set(CURLOPT_HTTPHEADER, UnsafeRawPointer?.none)
+        if code != CURLE_OK, state.pointee.stall.hasStalled, let timeout = request.stallTimeout {
+            throw CurlError(
+                CURLE_OPERATION_TIMEDOUT,
+                detail: "timed out after \(timeout.milliseconds / 1_000) s of silence",
+                reached: easy.hasSent)
+        }
         // libcurl reconnects before it asks whether to resend. If that fails, the cause is still the lost
         // response, and "cannot connect" would suggest that the write was not applied.
         if code == CURLE_COULDNT_CONNECT, easy.hasSent, !state.pointee.mayResend {
@@ -231,6 +248,7 @@ private struct TransferState {
     /// The bytes sent before the first attempt, which are a proxy's CONNECT.
     var tunnelBytes: Int?
     var tls: TLSHookState?
+    var stall: StallDetector = StallDetector()
     var consume: Consumer?
     var handle: UnsafeMutableRawPointer?
     let errorText: UnsafeMutablePointer<CChar>
@@ -304,9 +322,23 @@ private let receiveHeader: parley_curl_data_function = { data, size, count, cont
     return context.assumingMemoryBound(to: TransferState.self).pointee.receiveLine(line) ? length : 0
 }
 
+/// libcurl calls this at least once a second.
+private let checkProgress: curl_xferinfo_callback = { context, _, received, _, sent in
+    guard let state = context?.assumingMemoryBound(to: TransferState.self) else { return 0 }
+    let headerBytes: Int = state.pointee.headerBytes
+    state.pointee.stall.update(sent: Int64(sent), received: Int64(received) + Int64(headerBytes))
+    return state.pointee.stall.hasStalled ? 1 : 0
+}
+
+private let recordSocket: curl_sockopt_callback = { context, socket, _ in
+    context?.assumingMemoryBound(to: TransferState.self).pointee.stall.add(socket: socket)
+    return CURL_SOCKOPT_OK
+}
+
 /// libcurl calls this before each attempt to send the request.
-private let allowRequest: curl_prereq_callback = { context, _, _, _, _ in
+private let allowRequest: curl_prereq_callback = { context, _, _, _, localPort in
     guard let state = context?.assumingMemoryBound(to: TransferState.self) else { return parley_curl_go_on() }
+    state.pointee.stall.localPort = localPort
     guard state.pointee.tls?.acceptsServer() != false else { return parley_curl_abort() }
     guard !state.pointee.mayResend, let handle = state.pointee.handle else { return parley_curl_go_on() }
     var sent = 0

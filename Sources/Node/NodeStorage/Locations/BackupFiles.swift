@@ -22,16 +22,14 @@ struct StoredFile {
 final class BackupFiles: Sendable {
     typealias Outcome<Value> = Result<Value, BackupReadError>
 
-    // Safe, because a thread takes the connection out of the pool while it uses it.
-    private struct Connection: @unchecked Sendable { let source: any BackupFileSource }
-
     private static let requestsPerBucket: Int = 8
 
     private let target: BackupTarget
     private let identities: [AgeIdentity]
     /// Reading is cancelled when the process uses more memory.
     private let maxMemory: Int?
-    private let idleConnections: Mutex<[Connection]> = Mutex([])
+    /// The markers and manifests that the last scan of each directory could not get.
+    private let unreadableRecords: Mutex<[String: [RecordFailure]]> = Mutex([:])
     private let snapshotHeaders: Mutex<[String: Outcome<CheckpointHeader>]> = Mutex([:])
 
     init(_ target: BackupTarget, identities: [AgeIdentity], maxMemory: Int? = nil) {
@@ -44,11 +42,14 @@ final class BackupFiles: Sendable {
     /// The number of requests that one reader keeps in flight.
     var concurrency: Int { target.isBucket ? Self.requestsPerBucket : 1 }
 
-    private func withSource<Value>(_ body: (any BackupFileSource) throws -> Value) rethrows -> Value {
-        let connection: Connection =
-            idleConnections.withLock { $0.popLast() } ?? Connection(source: target.openForReading())
-        defer { idleConnections.withLock { $0.append(connection) } }
-        return try body(connection.source)
+    func setUnreadableRecords(_ records: [RecordFailure], at prefix: String) {
+        unreadableRecords.withLock { $0[prefix] = records.isEmpty ? nil : records }
+    }
+
+    /// Returns the failure of a marker or manifest that could show that a history is not the latest state.
+    func recordHidingEnd(of history: BackupHistory) -> BackupReadError? {
+        unreadableRecords.withLock { $0 }.sorted { $0.key < $1.key }.flatMap(\.value)
+            .first { $0.mayHideEnd(of: history) }?.error
     }
 
     func checkMemory() throws(BackupReadError) {
@@ -62,7 +63,7 @@ final class BackupFiles: Sendable {
     func listing(of directory: String, prefix: String = "", after: String? = nil) throws(BackupReadError)
         -> BackupListing?
     {
-        do { return try withSource { try $0.listing(of: directory, prefix: prefix, after: after) } } catch {
+        do { return try target.openForReading().listing(of: directory, prefix: prefix, after: after) } catch {
             throw BackupReadError(.unavailable, "can't list \(location): \(error)")
         }
     }
@@ -76,6 +77,7 @@ final class BackupFiles: Sendable {
             }
             return header
         }
+        if case .failure(let error) = header, error.kind == .unreadable { return header }
         snapshotHeaders.withLock { $0[file.path] = header }
         return header
     }
@@ -121,15 +123,26 @@ final class BackupFiles: Sendable {
     private func read<Value>(_ path: String, _ decode: (BackupStream) throws -> Value) throws(BackupReadError)
         -> Outcome<Value>
     {
+        let outcome: Outcome<Value> = try read(path, confirmsEnd: false, decode)
+        guard target.isBucket, case .failure(let error) = outcome, error.kind == .damaged else {
+            return outcome
+        }
+        // The response may have been at fault, rather than the object.
+        return try read(path, confirmsEnd: true, decode)
+    }
+
+    private func read<Value>(_ path: String, confirmsEnd: Bool, _ decode: (BackupStream) throws -> Value)
+        throws(BackupReadError) -> Outcome<Value>
+    {
         let stream: BackupStream = BackupStream(name: path, identities: identities) {
             [self] offset, count in
             if offset > 0 { try checkMemory() }
-            let bytes: [UInt8]?
-            do { bytes = try withSource { try $0.read(path, at: offset, count: count) } } catch {
-                throw BackupReadError(
-                    error is S3Error ? .unavailable : .damaged, "can't read \(path): \(error)")
+            var bytes: [UInt8] = try fetch(path, at: offset, count: count)
+            while confirmsEnd, bytes.count < count {
+                let rest: [UInt8] = try fetch(path, at: offset + bytes.count, count: count - bytes.count)
+                if rest.isEmpty { break }
+                bytes += rest
             }
-            guard let bytes else { throw BackupReadError(.notFound, "\(path) has been deleted meanwhile") }
             return bytes
         }
         do { return .success(try decode(stream)) } catch {
@@ -138,5 +151,15 @@ final class BackupFiles: Sendable {
             guard failure.affectsOneFile else { throw failure }
             return .failure(failure)
         }
+    }
+
+    private func fetch(_ path: String, at offset: Int, count: Int) throws(BackupReadError) -> [UInt8] {
+        let bytes: [UInt8]?
+        do { bytes = try target.openForReading().read(path, at: offset, count: count) } catch {
+            let isOutage: Bool = (error as? S3Error)?.affectsOneObject == false
+            throw BackupReadError(isOutage ? .unavailable : .unreadable, "can't read \(path): \(error)")
+        }
+        guard let bytes else { throw BackupReadError(.notFound, "\(path) has been deleted meanwhile") }
+        return bytes
     }
 }

@@ -104,11 +104,17 @@ private struct Inventory {
 
     private func rows(of name: String) throws(BackupReadError) -> [StoreInventory] {
         let histories: [BackupHistory] = try index.histories(of: [name])
-        let current: [(id: HistoryID?, root: HistoryID)] = (groups[name] ?? []).map {
-            (
-                (try? index.history(among: histories, cluster: $0.cluster, under: $0.root, at: .latest))?.id,
-                $0.root.id
-            )
+        var current: [(id: HistoryID?, root: HistoryID)] = []
+        for (cluster, root) in groups[name] ?? [] {
+            do throws(BackupReadError) {
+                let id: HistoryID = try index.history(
+                    among: histories, cluster: cluster, under: root, at: .latest
+                ).id
+                current.append((id, root.id))
+            } catch {
+                guard error.affectsOneFile else { throw error }
+                current.append((nil, root.id))
+            }
         }
         var rows: [StoreInventory] = []
         for history in histories {

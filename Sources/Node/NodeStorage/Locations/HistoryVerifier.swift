@@ -11,7 +11,8 @@ package struct VerifiedHistory {
     /// The number of full backups whose digest equals that of the replayed state.
     package fileprivate(set) var comparisons: Int = 0
     package fileprivate(set) var problems: [String] = []
-    /// Missing files of a history that has ended, which a lifecycle rule may have deleted.
+    /// Files that the latest state does not need, and that a lifecycle rule has deleted or archived, or that
+    /// are encrypted for a retired key.
     package fileprivate(set) var warnings: [String] = []
 }
 
@@ -35,13 +36,28 @@ extension BackupRepository {
             let index: BackupIndex = try index()
             let contents: DirectoryContents = try index.contents(of: [name])
             let histories: [BackupHistory] = try index.histories(in: contents)
-            if choice.required.isEmpty {
-                problems += contents.failures.filter { $0.kind != .notFound }.map(\.message)
+            let current: [HistoryID] = stores.filter { $0.state == .current }.compactMap(\.history)
+            var notes: [RecordFailure] = []
+            for failure in contents.failures where failure.error.kind != .notFound {
+                // Nodes that have stopped do not rewrite their records when the recipients change.
+                let hasEnded: Bool = failure.history.map { !current.contains($0) } ?? false
+                if failure.error.kind == .encrypted || failure.error.kind == .unreadable && hasEnded {
+                    notes.append(failure)
+                } else if choice.required.isEmpty {
+                    problems.append(failure.error.message)
+                }
             }
             for store in stores where store.name == name {
                 var verifier: HistoryVerifier = HistoryVerifier(
                     result: VerifiedHistory(store: store), location: index.files)
-                try verifier.verify(histories.first { $0.id == store.history })
+                let history: BackupHistory? = histories.first { $0.id == store.history }
+                try verifier.verify(history)
+                if store.state == .current, let error = history.flatMap(index.files.recordHidingEnd),
+                    !problems.contains(error.message)
+                {
+                    problems.append(error.message)
+                }
+                verifier.addWarning(for: notes.filter { $0.history == store.history }.map(\.error))
                 onResult(verifier.result)
             }
         }
@@ -53,6 +69,15 @@ extension BackupRepository {
 private struct HistoryVerifier {
     var result: VerifiedHistory
     let location: BackupFiles
+    /// The files of a history that has ended that are encrypted for another key, or are not delivered.
+    var unverified: [BackupReadError] = []
+
+    /// Adds one warning for all files that could not be verified, since a whole history may be archived.
+    mutating func addWarning(for records: [BackupReadError]) {
+        let all: [BackupReadError] = unverified + records
+        guard let first = all.first else { return }
+        result.warnings.append("not verified: \(first)" + (all.count > 1 ? " (and other files)" : ""))
+    }
 
     mutating func verify(_ history: BackupHistory?) throws(BackupReadError) {
         guard let history else { return recordMissing("it has no backup") }
@@ -75,15 +100,17 @@ private struct HistoryVerifier {
             } catch {
                 guard error.kind != .unavailable else { throw error }
                 // Retention may delete all but the newest files.
-                if error.kind != .notFound || next == nil { record(error.message) }
+                if error.kind != .notFound || next == nil { record(error) }
             }
         }
         for file in unread where !result.problems.contains(where: { $0.contains(file.path) }) {
+            // Without a full backup, the changes of an archived history restore nothing.
+            if loaded == 0, !unverified.isEmpty { break }
             if case .failure(let error) = try location.incremental(file), error.kind != .notFound {
-                record(error.message)
+                record(error)
             }
         }
-        if loaded == 0, result.problems.isEmpty { recordMissing("it has no full backup") }
+        if loaded == 0, result.problems.isEmpty, unverified.isEmpty { recordMissing("it has no full backup") }
     }
 
     private mutating func compare(
@@ -110,7 +137,7 @@ private struct HistoryVerifier {
             history.files, cluster: history.cluster, history: history.id, in: location)
         replay.period.indexes = 0...(next ?? .max)
         replay.comparesCopies = true
-        defer { for error in replay.skipped where error.kind != .notFound { record(error.message) } }
+        defer { for error in replay.skipped where error.kind != .notFound { record(error) } }
         if try replay.run(on: &state) { return state.digest }
         let applied: UInt64 = state.appliedIndex.rawValue
         let claimed: UInt64 = history.claims.map(\.index.rawValue).reduce(history.lastIndex, max)
@@ -124,6 +151,14 @@ private struct HistoryVerifier {
         if next == nil { try replay.applyTail(to: &state) }
         result.keys = state.count
         return nil
+    }
+
+    private mutating func record(_ error: BackupReadError) {
+        if result.store.state != .current, [.encrypted, .unreadable].contains(error.kind) {
+            unverified.append(error)
+        } else {
+            record(error.message)
+        }
     }
 
     private mutating func record(_ problem: String) {

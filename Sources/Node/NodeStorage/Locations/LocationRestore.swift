@@ -126,10 +126,12 @@ private struct LocationRestore {
         throws(BackupReadError)
     {
         do throws(BackupReadError) {
-            let end: RestoreTime = try RestorableSpan(of: history, in: index.files).nearest(to: .latest)
+            let span: RestorableSpan = try RestorableSpan(of: history, in: index.files)
+            let end: RestoreTime = span.nearest(to: .latest)
             let files: StoreSelection = try StoreSelection(history, at: end, in: index.files)
             let latest: Keyspace = try files.load(progress: { _ in true }).keyspace
             if latest.appliedIndex > root.keyspace.appliedIndex { root.keepRevocations(of: latest) }
+            if let failure = span.endFailure, failure.kind == .unreadable { throw failure }
         } catch {
             // Damage after the time may be why it was chosen.
             guard error.affectsOneFile else { throw error }

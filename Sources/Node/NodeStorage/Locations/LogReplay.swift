@@ -65,6 +65,8 @@ struct LogReplay {
         if period.indexes.contains(base) { completeUntil = period.time(of: state.lastTime) }
         var bytes: Int = 0
         var failure: BackupReadError?
+        // A shorter copy makes up for only some entries of an unusable file.
+        var lastUnread: UInt64 = 0
         var hasEnded: Bool = base == period.indexes.upperBound
         while !hasEnded, let file = try takeFile(after: state.appliedIndex.rawValue) {
             bytes += file.bytes
@@ -72,13 +74,16 @@ struct LogReplay {
             guard progress(bytes) else { throw BackupReadError(.cancelled, "the restore was cancelled") }
             switch try read(file) {
             case .failure(let error):
+                lastUnread = max(lastUnread, file.name.last)
                 if let earlier = exchange(&failure, with: error) { skipped.append(earlier) }
             case .success(let contents) where !continues(contents, state):
                 failure = contradiction(file)
                 if comparesCopies, beginsInTime(contents) { throw contradiction(file) }
             case .success(let contents):
-                if let error = failure.take() { skipped.append(error) }
                 hasEnded = try apply(contents.entries, to: &state, onCatalogue)
+                if hasEnded || file.name.last >= lastUnread, let error = failure.take() {
+                    skipped.append(error)
+                }
                 guard period.indexes.contains(file.name.last) else { continue }
                 completeUntil = max(completeUntil, period.time(of: contents.header.until))
             }

@@ -52,7 +52,15 @@ struct RestorableSpan {
         }
         let next: UInt64 = last.indexes.upperBound + 1
         let isLastMissing: Bool = history.lastIndex < next && endFailure == nil
-        guard !isLastMissing || history.claims.contains(where: { $0.index.rawValue >= next }) else { return }
+        guard !isLastMissing || history.claims.contains(where: { $0.index.rawValue >= next }) else {
+            endFailure = location.recordHidingEnd(of: history).map {
+                BackupReadError(
+                    $0.kind,
+                    "\($0), so later writes may be missing; the known ones can be restored with "
+                        + "--at \(last.end.rfc3339)", isAfterEnd: true)
+            }
+            return
+        }
         if history.lastIndex < next { unreadable = endFailure }
         let cause: String = unreadable?.message ?? "the incremental file with log entry \(next) is missing"
         endFailure = BackupReadError(

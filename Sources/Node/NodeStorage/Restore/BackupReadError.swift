@@ -10,6 +10,9 @@ package struct BackupReadError: Error, Sendable, Equatable, CustomStringConverti
         case foreign
         /// A file is encrypted, and no identity matches it.
         case encrypted
+        /// The location works, but does not deliver this file: it is archived, forbidden or failing. Unlike
+        /// a damaged file, it may be intact.
+        case unreadable
         case outsideSpan
         /// The location can't be read at the moment, or denies access.
         case unavailable

@@ -201,7 +201,7 @@ extension RestoreJob.Failure {
         switch error.kind {
         case .notFound, .outsideSpan: self.init(.backupNotFound, error.message)
         case .damaged, .foreign: self.init(.backupInvalid, error.message)
-        case .unavailable, .cancelled: self.init(.backupUnavailable, error.message)
+        case .unavailable, .unreadable, .cancelled: self.init(.backupUnavailable, error.message)
         case .encrypted:
             self.init(
                 .backupInvalid,
