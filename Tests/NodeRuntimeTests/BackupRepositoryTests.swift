@@ -1,3 +1,4 @@
+import Glibc
 import Platform
 import Primitives
 import Store
@@ -79,6 +80,33 @@ import Testing
         try expect(ours, 10)
         #expect(failure(at: 1)?.kind == .outsideSpan)
         #expect(failure(at: 11)?.kind == .outsideSpan)
+    }
+
+    @Test func `a shorter copy does not make up for a damaged file`() throws {
+        let other: TestLog = TestLog(label: "ours", writer: 2, identity: ours.identity, node: "n2")
+        try full(ours, 2)
+        try damage(try changes(ours, 3...6))
+        try changes(other, 3...4)
+        try changes(ours, 7...9)
+        #expect(failure()?.kind == .damaged)
+        try expect(ours, 3, at: 3)
+        try changes(other, 5...6)
+        try expect(ours, 9)
+    }
+
+    @Test func `a file that can't be examined has no size, and such a marker may hide writes`() throws {
+        try full(ours, 2)
+        try changes(ours, 3...4)
+        let name: String = "\(HistoryID(9)).n2.marker"
+        #expect(symlink(name, "\(directory.path)/\(name)") == 0)
+        let source: DirectorySource = DirectorySource(directory.path)
+        #expect(try source.listing(of: "")?.files[name] == BackupListing.unknownSize)
+        #expect(try source.listing(of: "", prefix: "0", after: nil)?.files.count == 1)
+        #expect(try source.listing(of: "", prefix: "0", after: name)?.files.isEmpty == true)
+        #expect(failure()?.kind == .unreadable)
+        try expect(ours, 4, at: 4)
+        try mark(ours, 4, until: 9)
+        try expect(ours, 4)
     }
 
     @Test func `a marker extends the span of an idle store, unless files are missing`() throws {

@@ -56,18 +56,36 @@ import Testing
 
     @Test func `environment credentials override the file, and half a key pair is an error`() throws {
         var variables = ["AWS_SHARED_CREDENTIALS_FILE": "file", "AWS_PROFILE": "p"]
-        #expect(try S3CredentialSource { variables[$0] } == .file(path: "file", profile: "p"))
+        #expect(try S3CredentialSource(region: "r") { variables[$0] } == .file(path: "file", profile: "p"))
         variables["AWS_ACCESS_KEY_ID"] = "k"
-        #expect(throws: BackupError.self) { try S3CredentialSource { variables[$0] } }
+        #expect(throws: BackupError.self) { try S3CredentialSource(region: "r") { variables[$0] } }
         variables["AWS_SECRET_ACCESS_KEY"] = "s"
-        #expect(try S3CredentialSource { variables[$0] } == .fixed(.init(key: "k", secret: "s", token: nil)))
+        #expect(
+            try S3CredentialSource(region: "r") { variables[$0] }
+                == .fixed(.init(key: "k", secret: "s", token: nil)))
     }
 
-    @Test func `XML is unescaped once`() {
-        let document = S3Document(
-            text: "<R><Key>a&amp;lt;&#x2B;&#43;&quot;&x</Key><KeyCount/><Key></Key></R>")
-        #expect(document.values("Key") == ["a&lt;++\"&x", ""])
-        #expect(document.has("KeyCount") && !document.has("Error"))
+    @Test func `parts are large enough for any file, and have a size that S3 allows`() {
+        #expect(
+            S3Bucket.partSize(forFileOf: 0) == 5 << 20 && S3Bucket.partSize(forFileOf: 40 << 30) == 5 << 20)
+        for bytes in [45 << 30, 50 << 30, 300 << 30, 5 << 40] {
+            let size: Int = S3Bucket.partSize(forFileOf: bytes)
+            #expect(size * 10_000 > bytes + bytes / 100 && size <= 5 << 30)
+        }
+    }
+
+    @Test func `a bucket that delivers no object for long counts as unavailable`() {
+        var objects: S3FailedObjects = S3FailedObjects()
+        func fail(_ url: String, at second: Int) -> Bool {
+            let error: S3Error = S3Error(status: 500, description: "")
+            return objects.record(.init(error: error, range: 0..<9, time: .zero + .seconds(second)), of: url)
+        }
+        #expect([fail("a", at: 0), fail("b", at: 1), fail("c", at: 1), fail("d", at: 1)].allSatisfy(\.self))
+        #expect([fail("e", at: 30)] == [false])
+        objects.recordSuccess(of: "a", range: 0..<1)
+        #expect([fail("e", at: 31)] == [true])
+        #expect(objects.failure(of: "a", at: .zero + .seconds(31)) != nil)
+        #expect(objects.failure(of: "a", at: .zero + .seconds(61)) == nil)
     }
 
     @Test func `backoff grows, heeds Retry-After, and is bounded`() {

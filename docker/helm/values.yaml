@@ -66,7 +66,7 @@ auth:
 backup:
   # A bucket, such as s3://my-bucket/parley.
   url: ""
-  # A Secret with the bucket's AWS_* variables.
+  # A Secret with the bucket's AWS_* variables. Not needed if `serviceAccount` has a role through IRSA or EKS Pod Identity.
   secretName: ""
   # A ReadWriteMany PersistentVolumeClaim.
   claimName: ""
@@ -122,6 +122,7 @@ serviceAccount:
   create: false
   # An existing account, or the name of the new one.
   name: ""
+  # For IRSA: {eks.amazonaws.com/role-arn: ARN}.
   annotations: {}
 
 networkPolicy:

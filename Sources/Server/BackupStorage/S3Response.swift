@@ -78,6 +78,7 @@ struct S3Response {
         if response.status == 416 {
             guard size ?? 0 <= range.lowerBound else { throw .invalid("an existing range was refused") }
         } else if response.status == 206, let field {
+            if body.isEmpty, size == range.lowerBound { return }
             let bounds: [Int] = field.prefix { $0 != "/" }.split { !$0.isNumber }.compactMap { Int($0) }
             let end: Int = range.lowerBound + body.count
             guard !body.isEmpty, bounds == [range.lowerBound, end - 1] else {

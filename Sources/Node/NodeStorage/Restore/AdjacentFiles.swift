@@ -73,6 +73,16 @@ struct AdjacentFiles {
         let isLastMissing: Bool = contents.markers.flatMap(\.claims).contains {
             $0.history == history && $0.index.rawValue > last
         }
+        let isConfirmed: Bool = contents.markers.flatMap(\.claims).contains {
+            $0.history == history && $0.index.rawValue >= last
+        }
+        if time == .latest, !assumesIdle, !isConfirmed,
+            let failure = contents.failures.first(where: {
+                $0.history == history && $0.error.kind == .unreadable
+            })
+        {
+            throw BackupReadError(.unreadable, "\(failure.error), so later writes may be missing")
+        }
         if assumesIdle || time == .latest && !isLastMissing, !hasGap, fuller == nil {
             try replay.applyTail(to: &state)
             return replay.completeUntil
