@@ -19,7 +19,7 @@ control() { get -X PUT "$store/_$1" -d "${*:2}"; }
 count() { get "$store/_events" | awk -v pattern="$1" '$0 ~ pattern { count++ } END { print count + 0 }'; }
 at_least() { [ "$(count "$2")" -ge "$1" ]; }
 write_logs() { get -X PUT "$(url 1)/kv/write" -d any >/dev/null && grep -qE "$1" "$WORK/n1.log"; }
-serve() { control events; start 1 --backup-to s3://bucket/b --backup-incremental-every 1s "$@"; wait_ready; }
+serve() { control events; start 1 --backup-to s3://bucket/b --backup-incremental-every 1s; wait_ready; }
 newest_has() { get "$store/_object/$(get "$store/_keys" | grep '^b/[^/]*\.changes$' | tail -1)" 2>/dev/null | grep -a "$1" >/dev/null; }
 writes=0
 backs_up() {

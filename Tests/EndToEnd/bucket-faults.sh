@@ -19,8 +19,8 @@ listed() { "$PARLEY_BIN" backup list "$backups" --json | json_holds "$@"; }
 reaches() { listed --arg time "$1" '[.items[] | select(.state == "current")] | length == 2 and all(.to > $time)'; }
 saved() { within 30 reaches "$(now)"; }
 verify() { "$PARLEY_BIN" backup verify "$backups"; }
-restore() { rm -rf "$WORK/restored"; "$PARLEY_BIN" restore "$backups" --name new --data-dir "$WORK/restored" "$@"; }
-restores() { says "^namespace app: $1 keys" restore "${@:2}"; }
+restore() { rm -rf "$WORK/restored"; "$PARLEY_BIN" restore "$backups" --name new --data-dir "$WORK/restored"; }
+restores() { says "^namespace app: $1 keys" restore; }
 fails() { # fails PATTERN COMMAND...
     exits_with 1 "${@:2}" >"$WORK/output" 2>&1 && grep -qE -- "$1" "$WORK/output" && return
     cat "$WORK/output"

@@ -80,7 +80,10 @@ import Testing
             let error: S3Error = S3Error(status: 500, description: "")
             return objects.record(.init(error: error, range: 0..<9, time: .zero + .seconds(second)), of: url)
         }
-        #expect([fail("a", at: 0), fail("b", at: 1), fail("c", at: 1), fail("d", at: 1)].allSatisfy(\.self))
+        #expect(
+            [fail("a", at: 0), fail("b", at: 1), fail("c", at: 1), fail("d", at: 1)] == [
+                true, true, true, true,
+            ])
         #expect([fail("e", at: 30)] == [false])
         objects.recordSuccess(of: "a", range: 0..<1)
         #expect([fail("e", at: 31)] == [true])
