@@ -91,6 +91,11 @@ import Testing
         #expect(reply.authority.map(\.type) == [.soa] && reply.authority.first?.owner == "parley.")
     }
 
+    @Test func `the zone has an NS record`() throws {
+        let reply = try ask(query("parley", .ns))
+        #expect(reply.code == 0 && reply.answers.map(\.type) == [.ns])
+    }
+
     @Test func `SRV targets are in the additional section, and resolve by themselves`() throws {
         let reply = try ask(query("web.service.parley", .srv))
         #expect(reply.answers.contains { $0.data.starts(with: [0, 1, 0, 3, 0, 81]) })

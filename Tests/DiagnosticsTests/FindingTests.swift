@@ -149,6 +149,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (DNSStats(of: "n2", authority: "n2:1", elapsed: .zero, isResolved: false), [.nameNotFound]),
         (FaultStats([]), []), (FaultStats(["pause of n2"]), [.faultsAct]),
         (lock(minute, .seconds(29)), []), (lock(.seconds(29), minute), []),
+        (LockDelayStats(delays: "locks wait"), [.locksDelayed]),
         (lock(minute, minute), [.lockHeld]),
         (QueueStats(name: "q", count: 79, limit: 100, growth: (70, minute)), []),
         (QueueStats(name: "q", count: 80, limit: 100, growth: nil), [.queueFull]),

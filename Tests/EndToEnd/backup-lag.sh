@@ -54,6 +54,9 @@ python3 -c 'import socket, sys, time; s = socket.create_server(("127.0.0.1", int
 PID[9]=$!
 NODES=1
 rm -rf "$WORK/n1"
+start 1
+wait_ready
+end TERM 1
 AWS_ENDPOINT_URL_S3=http://127.0.0.1:$((PORT + 5)) AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret \
     start 1 --backup-to s3://bucket/parley --backup-every 60s
 wait_ready

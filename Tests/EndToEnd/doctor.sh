@@ -17,6 +17,9 @@ fault() { make -X "$1" "$(url 1)/faults$2" --json "${3:-}"; }
 start_all --enable-faults
 # Its backups go to a store that takes them and never answers.
 python3 -c "import signal, socket; s = socket.create_server(('127.0.0.1', $((PORT + 8)))); signal.pause()" & PID[9]=$!
+NODES=8 start 8
+NODES=8 wait_ready
+end TERM 8
 NODES=8 AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret start 8 --backup-every 1s --backup-to "http://127.0.0.1:$((PORT + 8))/bucket"
 wait_ready
 

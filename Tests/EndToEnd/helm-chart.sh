@@ -157,6 +157,8 @@ backup.every=daily every
 backup.url=/backups url
 backup.url=s3://a,backup.claimName=b not both
 backup.secretName=a needs backup.url
+backup.every=5m need backup.url
+backup.keep=3 need backup.url
 restore.claimName=a needs restore.args
 restore.args={a} needs restore.claimName
 restore.url=s3://a higher generation

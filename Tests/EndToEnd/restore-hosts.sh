@@ -43,7 +43,17 @@ end_all
 rm -r "$WORK"/n?
 check "the restore says what does not fit" says 'too little memory for t2, t3, t4' \
     "$PARLEY_BIN" restore "$WORK/backups" --name n1 --data-dir "$WORK/n1" --cluster "$(cluster)" --cluster-name second
-options=(--cluster-name second)
+options=(--cluster-name second --backup-to "$WORK/second")
+start 1 "${options[@]}"
+wait_ready
+has_seeds() { "$PARLEY_BIN" backup list "$WORK/second" --json | json_holds '[.items[] | select(.from)] | length >= 4' >/dev/null; }
+check "the waiting namespaces are in the new cluster's backups" within 60 has_seeds
+await_backups 1
+end_all
+rm -r "$WORK/n1" "$WORK/backups"
+check "and are restored from them" says 'namespace t4: 50 keys' \
+    "$PARLEY_BIN" restore "$WORK/second" --name n1 --data-dir "$WORK/n1" --cluster "$(cluster)" --cluster-name third
+options=(--cluster-name third)
 start 1 "${options[@]}"
 wait_ready
 check "the doctor asks for hosts" within 20 says 'waits for a node with enough memory' parley doctor

@@ -98,6 +98,9 @@ check "a damaged file fails the verification" exits_with 1 "$PARLEY_BIN" backup 
 check "a recovery includes the namespaces" says 'namespace orders: 6 keys' restore "$WORK/recovered"
 
 find "$WORK/n1" -mindepth 1 -maxdepth 1 ! -name groups -exec rm -r {} +
+start 1
+wait_ready
+end TERM 1
 start 1 --backup-to "$backups"
 wait_ready
 parley ns create new --shards 8 >/dev/null

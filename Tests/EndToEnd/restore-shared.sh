@@ -12,12 +12,16 @@ create() { # create NODE NAMESPACE
 }
 has_stores() { "$PARLEY_BIN" backup list "$backups" --json | json_holds "[.items[] | select(.from)] | length == $1"; }
 
-for i in $NODES; do
-    "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$((PORT + i - 1))" --data-dir "$WORK/n$i" \
-        --backup-to "$backups" --backup-every 1m >"$WORK/n$i.log" 2>&1 &
-    PID[$i]=$!
-done
-wait_ready
+serve() { # serve NODE [FLAG...]
+    "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$((PORT + $1 - 1))" --data-dir "$WORK/n$1" "${@:2}" >"$WORK/n$1.log" 2>&1 &
+    PID[$1]=$!
+    wait_ready
+}
+
+# No cluster bootstraps in a location that has backups.
+serve 2
+end TERM 2
+for i in $NODES; do serve "$i" --backup-to "$backups" --backup-every 1m; done
 create 1 orders
 create 1 app
 within 30 has_stores 4

@@ -154,7 +154,6 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
         #expect(retry.nextAttempt == Instant.zero + .seconds(5))
         #expect(!retry.hasExpired(at: Instant.zero + .seconds(29), isDiskFull: true))
         #expect(retry.hasExpired(at: Instant.zero + .seconds(30), isDiskFull: true))
-        #expect(!retry.hasExpired(at: Instant.zero + .seconds(86_399), isDiskFull: false))
-        #expect(retry.hasExpired(at: Instant.zero + .seconds(86_400), isDiskFull: false))
+        #expect(!retry.hasExpired(at: Instant.zero + .seconds(30 * 86_400), isDiskFull: false))
     }
 }

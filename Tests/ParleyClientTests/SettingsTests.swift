@@ -67,9 +67,15 @@ private func environment(_ variables: [String: String]) -> Environment {
     }
 
     @Test(arguments: [
-        ("PARLEY_DATA_DIR", "d\r", "line end"),
-        ("PARLEY_BACKUP_EVERY", "1h", "--backup-to"),
+        ("PARLEY_BACKUP_EVERY", "1h"), ("PARLEY_BACKUP_KEEP", "3"), ("PARLEY_BACKUP_INCREMENTAL_EVERY", "1s"),
+        ("PARLEY_BACKUP_TO", ""),
     ])
+    func `a node that would write none of the requested backups does not start`(name: String, value: String) {
+        let error = #expect(throws: CommandFailure.self) { try configure(environment([name: value])) }
+        #expect(error?.code == .usage && error?.message.contains("PARLEY_BACKUP_TO") == true)
+    }
+
+    @Test(arguments: [("PARLEY_DATA_DIR", "d\r", "line end")])
     func `a setting that is unlikely to work as intended causes a warning`(
         name: String, value: String, text: String
     ) throws {

@@ -271,16 +271,13 @@ extension LockFixture {
         }
     }
 
-    @Test(arguments: [10, 1_000])
-    func `long locks beyond the limits are delayed, until an operator ends that`(searched: Int) {
+    @Test func `long locks beyond the limits are delayed, until an operator ends that`() {
         var live = scene
         let locks = (0..<300).map { LockID(.lock, "lock\($0)") } + [LockID(.lock, "x")]
         for lock in locks { live.lock(AcquireLock(LockRequest(lock, timeToLive: 3_600_000))) }
         for _ in 0..<2 {
             var restored = scene
-            restored.restore()
-            restored.apply(
-                .act(DelayLocks { $0.delay = LockDelay(after: live.keyspace, searching: searched) }))
+            restored.restore(over: live)
             live = restored
             restored.apply(.act(RevokeLease(id: "holders")))
             let delays = locks.compactMap { restored.keyspace.restoreDelay(of: $0) }
@@ -288,15 +285,14 @@ extension LockFixture {
             let others = (0..<1_000).count {
                 restored.keyspace.restoreDelay(of: LockID(.lock, "\($0)")) != nil
             }
-            #expect(others == (searched < locks.count ? 1_000 : 0))
+            #expect(others == 0)
             restored.apply(.act(BreakLock(LockID(.lock, "restore-delay"))))
             #expect(restored.delays.isEmpty)
             #expect(restored.keyspace.coordination.count(RowKey(.omittedLocks)) == 0)
         }
     }
 
-    @Test(arguments: [10, 10_000])
-    func `every key with a long time to live is delayed, but no other lock`(searched: Int) {
+    @Test func `every key with a long time to live is delayed, but no other lock`() {
         var live = scene
         let keys = (0..<600).map { Array("job/\($0)".utf8) }
         for key in keys {
@@ -305,13 +301,11 @@ extension LockFixture {
         }
         for _ in 0..<2 {
             var restored = scene
-            restored.restore()
-            restored.apply(
-                .act(DelayLocks { $0.delay = LockDelay(after: live.keyspace, searching: searched) }))
+            restored.restore(over: live)
             live = restored
             #expect(keys.allSatisfy { restored.keyspace.restoreDelay(ofKey: $0, lease: "") != nil })
             #expect(restored.lock("a") == "has it")
-            #expect(restored.lockWithEtcd("other", lease: 1) == (searched > keys.count))
+            #expect(restored.lockWithEtcd("other", lease: 1) == true)
             restored.endDelays()
             #expect(keys.allSatisfy { restored.keyspace.restoreDelay(ofKey: $0, lease: "") == nil })
         }

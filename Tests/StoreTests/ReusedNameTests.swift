@@ -314,6 +314,39 @@ extension GuardedStore {
         #expect(restored.access.removedUsers["eve"]?.localRemoval == WallTime(milliseconds: 5_000))
     }
 
+    @Test mutating func `a restored state keeps what was withdrawn, and gains nothing`() {
+        store.add("ann", [grant(.admin, "kv"), grant(.read, "locks"), grant(.read, "queues")])
+        store.add("bob", [grant(.read, "kv")])
+        store.add("eve", [grant(.read, "kv")])
+        store.run(PutIssuer { ($0.issuer.name, $0.issuer.url) = ("idp", "https://idp.test") })
+        store.run(PutBinding { ($0.binding.name, $0.binding.issuer, $0.binding.user) = ("ci", "idp", "ann") })
+        var restored: Keyspace = store.keyspace
+        let kept: [Grant] = [
+            grant(.read, "kv:app/*"), grant(.read, "queues"), grant(.read, "kv:app/x", deny: true),
+        ]
+        store.run(PutRole { ($0.role, $0.grants) = ("ann", kept + [grant(.admin, "auth")]) })
+        store.run(PutUser { ($0.user, $0.roles) = ("bob", ["admin"]) })
+        store.run(PutUser { ($0.user, $0.roles) = ("eve", []) })
+        store.run(DeleteRole { $0.role = "eve" })
+        store.run(DeleteBinding { $0.binding = "ci" })
+        #expect(restored.access.identities.bindings.count == 1)
+        _ = restored.keepRevocations(of: store.keyspace)
+        #expect(restored.access.roles["ann"]?.grants == kept && restored.access.roles["eve"] == nil)
+        #expect(restored.access.users["bob"]?.roles == [] && restored.access.identities.bindings.isEmpty)
+    }
+
+    @Test mutating func `a successor revokes nothing that it has never had`() {
+        store.add("ann", [])
+        let fork: GuardedStore = store
+        store.add("bob", [grant(.read, "kv")])
+        store.issue("later", to: "root")
+        var restored: Keyspace = store.keyspace
+        store = fork
+        store.run(DeleteUser { $0.user = "ann" })
+        #expect(restored.keepRevocations(of: store.keyspace, since: fork.keyspace) == ["ann"])
+        #expect(restored.access.users["bob"]?.roles == ["bob"] && restored.access.tokens["later"] != nil)
+    }
+
     @Test mutating func `the last administrator stays, without credentials`() {
         var restored: Keyspace = store.keyspace
         store.run(PutUser { ($0.user, $0.roles) = ("ops", ["admin"]) })

@@ -272,7 +272,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
 private let onlyIn: [String: [String: Set<String>]] = [
     // File system access, state that another thread reads, and probes. Peer traffic uses PeerTransport.
     "NodeSettings": ["Glibc": ["ClusterKeys.swift"]],
-    "NodeStorage": ["Glibc": ["BackupInput.swift"]],
+    "NodeStorage": ["Glibc": ["BackupInput.swift", "ExistingBackups.swift"]],
     "PeerAuthentication": [
         "Glibc": ["SecretReloader.swift"], "Synchronization": ["PeerKeyring.swift", "SecretReloader.swift"],
         "Curl": ["PeerCredentials.swift", "SecretClient.swift", "SecretExchange.swift"],

@@ -48,11 +48,7 @@ package struct BackupStats: DiagnosticCheck {
                 .backupRetentionFailed, .notice,
                 "\(reporter.node) can't delete expired backups in \(destination): \(retentionFailure).",
                 on: [reporter.node], [Evidence("place", destination)],
-                effect:
-                    """
-                    New backups are still written, but old ones accumulate unless a storage lifecycle rule \
-                    deletes them.
-                    """,
+                effect: "New backups are still written, but old ones accumulate.",
                 next: "journalctl -u parley | grep 'expired backups'  # on \(reporter.node)")
         ]
     }

@@ -23,7 +23,7 @@ package struct FinalBackupStats: DiagnosticCheck {
                     + "\(failure).",
                 on: [reporter.node], since: reporter.ago(age), [Evidence("place", destination)],
                 effect:
-                    "A restore may lack these writes. The node keeps the directory for a day, and retries.",
+                    "A restore may lack these writes. The node keeps the directory, and retries.",
                 next: "journalctl -u parley | grep 'last writes'  # on \(reporter.node)")
         ]
     }

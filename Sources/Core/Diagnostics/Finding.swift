@@ -75,6 +75,7 @@ package struct Finding: Sendable, Equatable {
         case queueGrows = "queue_grows"
         case tasksFail = "tasks_fail"
         case scheduleLate = "schedule_late"
+        case locksDelayed = "locks_delayed"
         case lockHeld = "lock_held"
         case watchersBehind = "watchers_behind"
         case hotKey = "hot_key"

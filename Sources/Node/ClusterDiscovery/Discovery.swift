@@ -83,15 +83,26 @@ package final class Discovery: Sendable {
         if planner.bootstrapsAlone, recentCallers.isEmpty, let risk = planner.bootstrapRisk {
             throw StartError.usage(risk)
         }
+        var backups: ExistingBackups?
         var nextWarning = start + .seconds(3)
         while true {
             var failure: String
-            switch planner.plan(callers: recentCallers, probe: { probe.view(at: $0) }) {
+            var hasPeerWithData: Bool = false
+            let plan: StartPlan = planner.plan(callers: recentCallers) { url in
+                let result: ProbeResult = probe.view(at: url)
+                if planner.hasData(result) { hasPeerWithData = true }
+                return result
+            }
+            switch plan {
             case .asConfigured where planner.bootstrapsAlone && hasUnprovenCaller:
                 failure =
                     "a cluster seems to count this node as a member, but without data the node can't verify "
                     + "that: start it with --join and the URL of another member"
             case .asConfigured:
+                if !hasPeerWithData, let obstacle = try backupObstacle(last: &backups) {
+                    failure = obstacle
+                    break
+                }
                 if !configuration.isListed { report(.warning(Self.bootstrapWarning)) }
                 return
             case .join where onlyRejoins:
@@ -119,6 +130,30 @@ package final class Discovery: Sendable {
                 report(.warning(failure))
             }
             CurrentThread.sleep(for: .milliseconds(200))
+        }
+    }
+
+    /// Returns why the node must not bootstrap yet: its clients would take the empty store for the truth.
+    private func backupObstacle(last: inout ExistingBackups?) throws(StartError) -> String? {
+        guard let plan = configuration.scheduledBackups else { return nil }
+        if case .unknown? = last { CurrentThread.sleep(for: .seconds(1)) }
+        let backups: ExistingBackups = last == .found ? .found : ExistingBackups(in: plan)
+        last = backups
+        switch backups {
+        case .absent: return nil
+        case .hidden(let reason):
+            report(.warning("can't check whether \(plan.destination) has earlier backups: \(reason)"))
+            return nil
+        case .unknown(let reason):
+            return "a new one starts only if \(plan.destination) has no backups, and it can't be listed: "
+                + reason
+        case .found:
+            let refusal: String =
+                "\(plan.destination) has the backups of a cluster, so this node starts no empty one: bring "
+                + "the data back with parley restore \(plan.destination), or start empty on purpose with "
+                + "another --backup-to, such as a new prefix"
+            guard planner.bootstrapsAlone, recentCallers.isEmpty else { return refusal }
+            throw .usage(refusal + "; if that cluster is still running, add --join with a member's URL")
         }
     }
 

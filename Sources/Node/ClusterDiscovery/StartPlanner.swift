@@ -66,7 +66,15 @@ package struct StartPlanner: Sendable {
     package var bootstrapsWithPeers: Bool { listed.members.count > 1 }
 
     /// Whether an empty node runs at once, and looks for a running cluster meanwhile.
-    package var startsAtOnce: Bool { bootstrapsWithPeers && bootstrapRisk == nil }
+    package var startsAtOnce: Bool {
+        bootstrapsWithPeers && bootstrapRisk == nil && configuration.scheduledBackups == nil
+    }
+
+    /// Whether a peer has this cluster's data, so that no bootstrap can succeed.
+    func hasData(_ result: ProbeResult) -> Bool {
+        guard case .view(let view) = result, view.cluster == listed.cluster else { return false }
+        return view.isCurrent || view.appliedIndex > .zero
+    }
 
     /// Whether the node bootstraps a cluster by itself if it finds none.
     var bootstrapsAlone: Bool { configuration.bootstrapsAlone }

@@ -37,7 +37,6 @@ package final class FinalBackupQueue: EnvironmentAccess {
     /// A backup that takes longer is reported as failed.
     private static let overdueAfter: Instant.TimeAmount = .seconds(60)
     private static let shutdownTimeout: Instant.TimeAmount = .seconds(8)
-    private static let shutdownAttempts: Int = 3
 
     let environment: NodeEnvironment
     /// The unfinished backups by directory.
@@ -45,6 +44,9 @@ package final class FinalBackupQueue: EnvironmentAccess {
     private var attempts: [Attempt] = []
     /// The directories whose backups are complete, or were given up.
     private var released: Set<String> = []
+
+    /// When the backup of each waiting seed is next checked.
+    private var nextSeedChecks: [String: Instant] = [:]
 
     init(environment: NodeEnvironment) { self.environment = environment }
 
@@ -62,6 +64,18 @@ package final class FinalBackupQueue: EnvironmentAccess {
         // No namespace's name begins with an underscore.
         let name: String = namespace?.name ?? "_\(directory.group)"
         replicaClosed(in: directory, status.backupSource ?? BackupSource(namespace: name))
+    }
+
+    /// Backs up a seed that waits for hosts, and replaces that backup if it has vanished.
+    func requestSeed(_ directory: ReplicaDirectory, of namespace: Namespace) {
+        guard let plan = configuration.scheduledBackups, jobs[directory.path] == nil,
+            nextSeedChecks[directory.path] ?? .zero <= now
+        else { return }
+        nextSeedChecks[directory.path] = now + plan.interval
+        // With a namespace, the backup would load the state, for which this node has no memory.
+        add(
+            BackupSource(completeUntil: wall), configuration.forReplica(of: namespace.name, in: directory),
+            cluster: Namespace.clusterID(of: directory.group, in: memberList.cluster))
     }
 
     /// Returns whether the directory must be kept, because it may have writes that the backups lack.
@@ -85,6 +99,7 @@ package final class FinalBackupQueue: EnvironmentAccess {
     func forget(_ directory: ReplicaDirectory) {
         jobs[directory.path] = nil
         released.remove(directory.path)
+        nextSeedChecks[directory.path] = nil
     }
 
     var deadline: Instant {
@@ -98,7 +113,7 @@ package final class FinalBackupQueue: EnvironmentAccess {
         let count: Int = jobs.count
         collectResults()
         for job in jobs.values where job.retry.hasExpired(at: now, isDiskFull: isDiskFull) {
-            warn(job, isDiskFull ? "giving up, because the disk is full" : "giving up")
+            warn(job, "giving up, because the disk is full")
             release(job)
         }
         startAttempts(Array(jobs.values))
@@ -112,10 +127,8 @@ package final class FinalBackupQueue: EnvironmentAccess {
         let end: Instant = now + Self.shutdownTimeout
         for job in jobs.values { job.retry = FinalBackupRetry(at: now) }
         add(root, configuration, cluster: memberList.cluster)
-        while now < end, !isInterrupted() {
-            let remaining: [Job] = jobs.values.filter { $0.retry.failures < Self.shutdownAttempts }
-            if remaining.isEmpty { break }
-            startAttempts(remaining)
+        while now < end, !jobs.isEmpty, !isInterrupted() {
+            startAttempts(Array(jobs.values))
             CurrentThread.sleep(for: Self.pollInterval)
             environment.now = Clock.now()
             collectResults()

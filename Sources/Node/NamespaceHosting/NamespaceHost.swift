@@ -274,6 +274,9 @@ package final class NamespaceHost: EnvironmentAccess {
         reloading = reloading.filter { self.assigned[$0] != nil }
         failures.retryTimes = failures.retryTimes.filter { now < $0.value }
         if !isTrusted { backUpUnusedDirectories() }
+        for (directory, namespace) in assigned where namespace.awaitsHosts && !isInUse(directory) {
+            finalBackups.requestSeed(directory, of: namespace)
+        }
         let hasBackedUp: Bool = finalBackups.advance(isDiskFull: account.ledger.diskLevel == .critical)
         if isTrusted, exchange(&hasClosed, with: false) || hasChanged || hasBackedUp {
             deleteObsoleteDirectories()

@@ -56,6 +56,7 @@ package struct StoreDescription: FieldCodable, Equatable {
                 $0.sharding = entry.sharding
                 $0.replicaCount = entry.replicaCount
                 $0.maxBytes = entry.maxBytes
+                $0.createdAt = entry.createdAt
                 $0.isRestoring = entry.isRestoring
             }
         }

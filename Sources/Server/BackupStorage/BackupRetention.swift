@@ -11,7 +11,7 @@ package struct BackupRetention: Sendable {
 
     package var count: Int
     /// The period that must remain restorable, in milliseconds.
-    let span: Int64
+    package let span: Int64
     /// The age in milliseconds at which an unchanged store gets a new full backup, so that a lifecycle rule
     /// never deletes its only one.
     package var refreshAge: Int64 { span / Self.refreshesPerSpan }

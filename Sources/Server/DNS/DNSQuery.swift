@@ -2,6 +2,7 @@ import Primitives
 
 enum RecordType: UInt16 {
     case a = 1
+    case ns = 2
     case cname = 5
     case soa = 6
     case aaaa = 28

@@ -5,6 +5,7 @@ enum RecordData: Hashable {
     case alias(DomainName)
     case service(weight: UInt16, port: UInt16, target: DomainName)
     case authority(of: DomainName)
+    case nameServer(of: DomainName)
 
     var type: RecordType {
         switch self {
@@ -12,6 +13,7 @@ enum RecordData: Hashable {
         case .alias: .cname
         case .service: .srv
         case .authority: .soa
+        case .nameServer: .ns
         }
     }
 }

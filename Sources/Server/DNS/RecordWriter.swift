@@ -46,6 +46,7 @@ struct RecordWriter {
             let priority: UInt16 = 1
             bytes += networkBytes([priority, weight, port])
             write(target)
+        case .nameServer(let zone): write(zone.prepending("ns"))
         case .authority(let zone):
             write(zone.prepending("ns"))
             write(zone.prepending("hostmaster"))

@@ -73,7 +73,8 @@ package struct ServiceZone {
         }
         for domain in domains {
             guard let labels = question.name.labels(below: domain) else { continue }
-            var records: [RecordData] = labels.isEmpty ? [.authority(of: domain)] : []
+            var records: [RecordData] =
+                labels.isEmpty ? [.authority(of: domain), .nameServer(of: domain)] : []
             switch ZoneName(labels, datacenter: datacenter) {
             case .unknown: return DNSResponse(code: .nameError, zone: domain)
             case .emptyNonTerminal: break

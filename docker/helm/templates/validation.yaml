@@ -12,6 +12,9 @@
 {{- if and .Values.backup.recipients (not (or .Values.backup.url .Values.backup.claimName)) }}
 {{- fail "backup.recipients needs backup.url or backup.claimName" }}
 {{- end }}
+{{- if and (or (ne (toString .Values.backup.every) "1h") (ne (toString .Values.backup.keep) "24")) (not (or .Values.backup.url .Values.backup.claimName)) }}
+{{- fail "backup.every and backup.keep need backup.url or backup.claimName" }}
+{{- end }}
 {{- if and (.Values.auth.kubernetes).enabled (not (or .Values.auth.secretName (include "parley.isSecured" .))) }}
 {{- fail "auth.kubernetes.enabled needs auth.secretName, if allowInsecure or tls.secretName is set" }}
 {{- end }}

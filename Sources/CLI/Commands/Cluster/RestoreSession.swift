@@ -21,6 +21,7 @@ package struct RestoreJobOptions: ParsableArguments {
 /// Starts a restore job, sends its data, and follows it to its end.
 package struct RestoreSession {
     package typealias Members = (inout JSONWriter) -> Void
+    package typealias Backup = (bytes: Int, completeUntil: String?)
 
     private static let partBytes: Int = 1 << 20
     private static let pollInterval: Instant.TimeAmount = .milliseconds(200)
@@ -78,10 +79,10 @@ package struct RestoreSession {
     package func liveGroups() throws(CommandFailure) -> LiveGroups { try LiveGroups(from: client) }
 
     /// Shows the plan, gets a confirmation if it is needed, and starts the job. Returns false for a dry run.
-    /// `backupBytes` has the size of each shard's files, if this command reads them.
-    package mutating func start(backupBytes: [Int] = [], _ members: Members) throws -> Bool {
+    /// `backups` describes each shard's files, if this command reads them.
+    package mutating func start(backups: [Backup] = [], _ members: Members) throws -> Bool {
         do throws(ClientError) {
-            printPlan(try post("/restore", isDryRun: true, members), backupBytes: backupBytes)
+            printPlan(try post("/restore", isDryRun: true, members), backups: backups)
         } catch { throw CommandFailure(error) }
         return try begin("/restore", members)
     }
@@ -230,14 +231,18 @@ package struct RestoreSession {
         }
     }
 
-    private func printPlan(_ plan: (json: JSONValue, body: [UInt8]), backupBytes: [Int] = []) {
+    private func printPlan(_ plan: (json: JSONValue, body: [UInt8]), backups: [Backup] = []) {
         guard !options.connection.json else { return options.dryRun ? printResponse(plan.body) : () }
         for (index, shard) in (plan.json.items("shards") ?? []).enumerated() {
             let (name, node) = (shard.text("name") ?? "", shard.text("node") ?? "")
             guard let lost = shard.items("lost")?.compactMap(\.string) else {
                 let reported: Int = Int(shard.number("backup_bytes") ?? shard.number("bytes") ?? 0)
-                let size: String = ProgressReporter.size(backupBytes.dropFirst(index).first ?? reported)
-                Terminal.line("\(name): from the backups of \(shard.text("source") ?? ""), about \(size)")
+                let backup: Backup =
+                    backups.dropFirst(index).first ?? (reported, shard.text("complete_until"))
+                Terminal.line(
+                    "\(name): from the backups of \(shard.text("source") ?? ""), about "
+                        + ProgressReporter.size(backup.bytes)
+                        + (backup.completeUntil.map { ", complete until \($0)" } ?? ""))
                 continue
             }
             Terminal.line(

@@ -174,11 +174,16 @@ struct BackupReadOptions: ParsableArguments {
             valueName: "id"))
     var histories: [String] = []
 
-    func historyIDs(in source: String?) throws(CommandFailure) -> [HistoryID] {
+    func historyIDs() throws(CommandFailure) -> [HistoryID] {
         let ids: [HistoryID] = histories.compactMap { UInt64($0, radix: 16) }.map { HistoryID($0) }
         guard ids.count == histories.count else {
             throw .usage("--history takes an ID that parley backup list shows, such as 5f1c0e9a7b3d2c41")
         }
+        return ids
+    }
+
+    func historyIDs(in source: String?) throws(CommandFailure) -> [HistoryID] {
+        let ids: [HistoryID] = try historyIDs()
         guard ids.isEmpty || source.map(BackupRepository.isLocation) == true else {
             throw .usage("--history needs \(source == nil ? "--from with " : "")a directory or a bucket")
         }

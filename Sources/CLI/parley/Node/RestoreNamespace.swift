@@ -51,7 +51,8 @@ struct RestoreNamespace: ParsableCommand {
         }
         var session: RestoreSession = try RestoreSession(target: newName ?? name, job)
         if let from { return try upload(from: from, at: time, &session) }
-        _ = try readOptions.historyIDs(in: nil)
+        let histories: [HistoryID] = try readOptions.historyIDs()
+        guard histories.count <= 1 else { throw CommandFailure.usage("a second --history needs --from") }
         guard readOptions.identityFiles.isEmpty else {
             throw CommandFailure.usage(
                 "--identity needs --from, because private keys are never sent to a node")
@@ -62,6 +63,7 @@ struct RestoreNamespace: ParsableCommand {
         let hasStarted: Bool = try session.start { json in
             json.field("source", name)
             json.field("at", at)
+            if let history = histories.first { json.field("history", "\(history)") }
         }
         if hasStarted { try session.finish() }
     }
@@ -75,13 +77,13 @@ struct RestoreNamespace: ParsableCommand {
         do throws(BackupReadError) {
             plan = try backups.plan(in: repository)
         } catch { throw CommandFailure(error) }
-        if let warning = plan.warning { Terminal.write("parley: warning: \(warning)\n", to: STDERR_FILENO) }
         // The nodes check this only when they receive the data.
         if job.dryRun {
             try plan.checkOrigin(of: source) { () throws(CommandFailure) in try session.liveGroups() }
         }
         let export: NamespaceExport = NamespaceExport(plan, at: time, from: repository)
-        let hasStarted: Bool = try session.start(backupBytes: plan.stores.map(\.bytes)) { json in
+        let files: [RestoreSession.Backup] = plan.stores.map { ($0.bytes, $0.completeUntil?.rfc3339) }
+        let hasStarted: Bool = try session.start(backups: files) { json in
             json.field("source", name)
             json.field("upload", true)
             for (name, value) in export.settings { json.field(name, value) }

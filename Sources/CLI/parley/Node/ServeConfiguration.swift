@@ -246,6 +246,7 @@ extension Serve {
         let recipients: [AgeRecipient] = try RecipientOptions(named: "--backup-recipient")
             .recipients(keys, files: file.map { [$0] } ?? [])
         guard let destination = try environment.value(backups.backupTo, "PARLEY_BACKUP_TO") else {
+            try refuseBackupOptions(environment, hasRecipients: !recipients.isEmpty)
             return nil
         }
         let interval = try span(environment, backups.backupEvery, "--backup-every", .seconds(3_600))
@@ -267,6 +268,26 @@ extension Serve {
             throw .usage("--backup-incremental-every must be from 1s to --backup-every")
         }
         return settings
+    }
+
+    /// A node without a destination would otherwise run without the backups that were asked for.
+    private func refuseBackupOptions(_ environment: Environment, hasRecipients: Bool) throws(CommandFailure) {
+        let options: [(name: String, isSet: Bool)] = [
+            ("--backup-every", backups.backupEvery != nil || environment["PARLEY_BACKUP_EVERY"] != nil),
+            ("--backup-keep", backups.backupKeep != nil || environment["PARLEY_BACKUP_KEEP"] != nil),
+            (
+                "--backup-incremental-every",
+                backups.backupIncrementalEvery != nil || environment["PARLEY_BACKUP_INCREMENTAL_EVERY"] != nil
+            ),
+            ("--backup-recipient", hasRecipients),
+        ]
+        if let option = options.first(where: \.isSet) {
+            throw .usage(
+                "\(option.name) needs --backup-to (PARLEY_BACKUP_TO), or no backups would be written")
+        }
+        guard environment.verbatim("PARLEY_BACKUP_TO") == nil else {
+            throw .usage("PARLEY_BACKUP_TO is empty: give a directory or a bucket, or unset it")
+        }
     }
 
     /// Parses `n1=http://host:port,n2=…`.

@@ -27,24 +27,6 @@ extension Serve {
                         + "end, which is kept as part of the name or path")
             }
         }
-        let schedulesBackups =
-            backups.backupEvery != nil || backups.backupKeep != nil
-            || environment["PARLEY_BACKUP_EVERY"] != nil || environment["PARLEY_BACKUP_KEEP"] != nil
-        if schedulesBackups, backups.backupTo ?? environment["PARLEY_BACKUP_TO"] == nil {
-            warnings.append("no backups are written: --backup-every and --backup-keep need --backup-to")
-        }
-        if backups.backupIncrementalEvery != nil || environment["PARLEY_BACKUP_INCREMENTAL_EVERY"] != nil,
-            backups.backupTo ?? environment["PARLEY_BACKUP_TO"] == nil
-        {
-            warnings.append("no backups are written: --backup-incremental-every needs --backup-to")
-        }
-        let encryptsBackups: Bool =
-            !backups.backupRecipient.isEmpty || backups.backupRecipientsFile != nil
-            || environment["PARLEY_BACKUP_RECIPIENT"] != nil
-            || environment["PARLEY_BACKUP_RECIPIENTS_FILE"] != nil
-        if encryptsBackups, backups.backupTo ?? environment["PARLEY_BACKUP_TO"] == nil {
-            warnings.append("no backups are written: backup recipients need --backup-to")
-        }
         return warnings
     }
 }

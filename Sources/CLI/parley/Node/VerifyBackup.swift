@@ -28,16 +28,24 @@ struct VerifyBackup: ParsableCommand {
             "The memory for verifying a directory or a bucket. (default: the container's or the machine's)",
             valueName: "size"))
     var memoryLimit: ByteSize?
+    @Option(
+        help: ArgumentHelp(
+            "Fail unless the backups have every write that is older than this, such as 10m.",
+            valueName: "time"))
+    var maxAge: DurationArgument?
     @OptionGroup var readOptions: BackupReadOptions
 
     func run() throws {
-        if BackupRepository.isLocation(file) { return try verifyLocation() }
+        // A long verification must not make the backups look old.
+        let start: WallTime = Clock.wallTime()
+        if BackupRepository.isLocation(file) { return try verifyLocation(at: start) }
         _ = try readOptions.historyIDs(in: file)
         var progress: ProgressReporter = ProgressReporter()
         let backup: BackupSummary = try withStartErrors { () throws(StartError) in
             try verifyBackup(file, identityFiles: readOptions.identityFiles) { progress.show($0, $1, of: $2) }
         }
         progress.finish()
+        try checkAge(of: file, completeUntil: backup.completeUntil, at: start)
         Terminal.line(
             "valid: \(formatCount(backup.keys, "key")) as of revision \(backup.revision), last changed "
                 + "\(backup.time.rfc3339), \(backup.bytes) bytes")
@@ -45,7 +53,7 @@ struct VerifyBackup: ParsableCommand {
         for name in backup.absentNamespaces { Terminal.line("namespace \(name): not in this file") }
     }
 
-    private func verifyLocation() throws(CommandFailure) {
+    private func verifyLocation(at start: WallTime) throws(CommandFailure) {
         Terminal.continuesOnBrokenPipe = true
         Memory.configureAllocator()
         let repository: BackupRepository = try readOptions.repository(file)
@@ -74,7 +82,16 @@ struct VerifyBackup: ParsableCommand {
             throw CommandFailure(.failure, "the backups have \(formatCount(count, "problem"))")
         }
         let ends: [WallTime] = current.compactMap(\.spans.last?.upperBound)
+        try checkAge(of: file, completeUntil: ends.min() ?? WallTime(milliseconds: 0), at: start)
         Terminal.line("valid" + (ends.min().map { ": no write before \($0.rfc3339) is missing" } ?? ""))
+    }
+
+    private func checkAge(of source: String, completeUntil end: WallTime, at now: WallTime)
+        throws(CommandFailure)
+    {
+        guard let maxAge, now.milliseconds - end.milliseconds > maxAge.span.milliseconds else { return }
+        throw CommandFailure(
+            .failure, "\(source) is intact, but older than --max-age: it has the writes until \(end.rfc3339)")
     }
 
     private func report(_ result: VerifiedHistory) {

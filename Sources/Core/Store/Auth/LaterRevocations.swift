@@ -1,15 +1,17 @@
 import Primitives
 
 extension Keyspace {
-    /// Ends the credentials of a restored state that are no longer valid in `later`, a later state of the
-    /// same history. Returns the users that were removed since.
+    /// Ends the access of a restored state that was taken away between `base` and the later `state`. Returns
+    /// the users that were removed. `base` is this state, unless `state` continues an earlier one.
     ///
-    /// Members agree on the result even if they have read different amounts of the log, unless a credential
-    /// has ended in between.
-    package mutating func keepRevocations(of state: Keyspace) -> [String] {
-        let (earlier, later): (Access, Access) = (access, state.access)
+    /// Members agree on the result even if they have read different amounts of the log, unless access has
+    /// been taken away in between.
+    package mutating func keepRevocations(of state: Keyspace, since base: Keyspace? = nil) -> [String] {
+        let own: Access = access
+        let (earlier, later): (Access, Access) = (base?.access ?? own, state.access)
         var removed: [String] = []
-        for user in earlier.users.values.sorted(by: { $0.name < $1.name }) {
+        for user in earlier.users.values.sorted(by: { $0.name < $1.name })
+        where access.users[user.name]?.createdAt == user.createdAt {
             guard let current = later.users[user.name], current.createdAt == user.createdAt,
                 later.generation(of: user.name) == earlier.generation(of: user.name)
             else {
@@ -25,21 +27,37 @@ extension Keyspace {
         }
         if rules.tracksSubjects { keepBarredSubjects(of: state) }
         keepSuspensions(of: later)
-        let missing: [AccessToken] = earlier.tokens.values.filter { later.tokens[$0.id] == nil }
+        let missing: [AccessToken] = earlier.tokens.values.filter {
+            later.tokens[$0.id] == nil && own.tokens[$0.id] != nil
+        }
         revokeTokens(missing.map(\.id).sorted())
         if rules.forgetsRemovedNames {
             for (name, removal) in later.removedUsers where access.users[name] == nil {
                 setRemoval(removal, of: name)
             }
         }
-        // A cluster without users would let anyone create the first one.
-        if !access.users.values.contains(where: \.isAdministrator),
-            let name = removed.first(where: { earlier.users[$0]?.isAdministrator == true })
-        {
-            setUser(name) { $0.roles = [AccessRole.administrator] }
+        let hasNarrowed: Bool = keepWithdrawals(of: state, since: earlier)
+        keepAdministrator(of: own, later)
+        if hasNarrowed || !removed.isEmpty || !missing.isEmpty || access.users != own.users {
+            recordAccessChange()
         }
-        if !removed.isEmpty || !missing.isEmpty || access.users != earlier.users { recordAccessChange() }
         return removed
+    }
+
+    /// A cluster without an administrator could not be recovered, and one without users would be open.
+    private mutating func keepAdministrator(of earlier: Access, _ later: Access) {
+        guard !access.users.values.contains(where: \.isAdministrator),
+            let former = earlier.users.values.filter(\.isAdministrator).map(\.name).min()
+        else { return }
+        let successor: String? = later.activeLocalAdministrators.filter {
+            access.users[$0]?.createdAt == later.users[$0]?.createdAt
+        }.min()
+        if let successor { return setUser(successor) { $0.roles.append(AccessRole.administrator) } }
+        revokeTokens(access.tokens.ids(of: former))
+        setUser(former) {
+            $0.roles = [AccessRole.administrator]
+            $0.password = nil
+        }
     }
 
     /// A person whose first login came later could otherwise log in, although suspended or removed since.

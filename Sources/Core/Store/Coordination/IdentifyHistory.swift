@@ -56,6 +56,12 @@ extension Keyspace {
         (epoch..<epoch + maxMilliseconds).contains(clock) ? UInt64(clock - epoch) * 1_000 : nil
     }
 
+    /// When this history was restored, or a later time if the clock was unusable then; nil if it was not.
+    package var restoredAt: WallTime? {
+        guard history.origin != nil else { return nil }
+        return WallTime(milliseconds: Self.epoch + Int64(firstRevision.rawValue / 1_000))
+    }
+
     mutating func advanceCounters(byClock clock: Int64, entropy: UInt64) {
         advanceCounters { last in
             if let value = Self.counterValue(at: clock), value > last { return value }

@@ -84,6 +84,10 @@ package struct ReplayRules: Sendable {
     var delaysLocksAfterRestore: Bool { level >= 5 }
     /// A new namespace grants nothing that a client of a deleted one with its name may still hold.
     var awaitsDeletedHolders: Bool { level >= 6 }
+    /// The lock delay names many keys exactly, and spares the other keys that have a long lease.
+    var sparesLeasedData: Bool { level >= 6 }
+    /// A restored state records the time at which it has left each of its ancestors.
+    var recordsForks: Bool { level >= 6 }
     var dividesQuotas: Bool { level >= 6 }
     /// A pin passes only to a node's replacement. A restore onto other nodes ends it.
     var keepsPins: Bool { level >= 6 }
@@ -103,6 +107,7 @@ extension Keyspace {
         if !old.recordsCompactedDeletions { resetCompactedDeletions() }
         if !old.propagatesHostHealth { propagateHealthOfAllHosts() }
         if !old.delaysLocksAfterRestore, rules.delaysLocksAfterRestore { recordLongestLease() }
+        if !old.sparesLeasedData, rules.sparesLeasedData { recordExistingLockKeys() }
         if !old.expiresWaiters, rules.expiresWaiters { startWaiterLeases() }
         if !old.seedsTokens, rules.seedsTokens { coordination.seedTokens(at: lastTime) }
         if !old.forgetsRemovedNames, rules.forgetsRemovedNames { forgetRemovedNames() }

@@ -197,6 +197,7 @@ package struct ApplyRangeTransaction: Action {
             transaction, in: state, isLimited: true, maxBytes: RangeTransaction.maxReturnedBytes)
         if state.hasStorageLimits, let rejection = state.quotaRejection(of: writes) { throw rejection }
         let before = state.revision
+        if !writes.isEmpty { state.recordLockKeys(of: transaction) }
         state.writeKeys(state.resolveLeases(of: writes)) { _, _ in }
         if writes.count > 1, state.revision > before { state.recordWriteOrder(writes.compactMap(\.written)) }
         state.endDelays(after: transaction)

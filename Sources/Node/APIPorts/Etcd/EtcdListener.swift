@@ -242,7 +242,7 @@ extension EtcdListener: EtcdTransportDelegate {
     func serve(_ request: Request, from client: ClientInfo, respond: @escaping (Response) -> Void) -> Bool {
         let path = String(decoding: request.path, as: UTF8.self)
         guard path == "/metrics" || EtcdProbes.paths.contains(path) else { return false }
-        if path != "/livez", path != "/readyz",
+        if !EtcdProbes.livenessPaths.contains(path), !EtcdProbes.readinessPaths.contains(path),
             let code = port.violation(by: client).map({ ProblemCode($0) })
         {
             respond(EtcdGateway.text(code.status, code.entry.cause))

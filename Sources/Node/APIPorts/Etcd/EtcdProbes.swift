@@ -1,11 +1,18 @@
+import Consensus
 import EtcdAPI
 import HTTP
 import JSON
+import NodeSettings
 import ReplicaRuntime
 
-/// Serves etcd's `/version`, `/health`, `/livez` and `/readyz`.
+/// Serves etcd's `/version`, `/health`, `/livez` and `/readyz`, and the single checks below the last two.
 enum EtcdProbes {
-    static let paths = ["/version", "/health", "/livez", "/readyz"]
+    static let paths = ["/version", "/health"] + livenessPaths + readinessPaths
+    static let livenessPaths: [String] = ["/livez", "/livez/serializable_read"]
+    static let readinessPaths: [String] = [
+        "/readyz", "/readyz/linearizable_read", "/readyz/serializable_read", "/readyz/data_corruption",
+        "/readyz/non_learner",
+    ]
 
     /// `replica` is nil if the node has none for the port's namespace.
     static func serve(
@@ -15,14 +22,22 @@ enum EtcdProbes {
         switch path {
         case "/version":
             respond(json(200, ["etcdserver": EtcdServer.version, "etcdcluster": EtcdServer.clusterVersion]))
-        case "/livez": respond(EtcdGateway.text(200, "ok"))
+        case _ where livenessPaths.contains(path): respond(EtcdGateway.text(200, "ok"))
+        case "/readyz/data_corruption" where replica?.core.outOfService == nil:
+            respond(EtcdGateway.text(200, "ok"))
+        case "/readyz/non_learner":
+            let isVoter: Bool? = replica.map {
+                $0.core.raft.configuration.voters.contains($0.environment.memberList.localID)
+            }
+            respond(isVoter == true ? EtcdGateway.text(200, "ok") : EtcdGateway.text(503, "NOT A VOTER"))
         default:
             let query = request.query.split(separator: UInt8(ascii: "&")).map {
                 String(decoding: $0, as: UTF8.self)
             }
             check(
-                replica, isSerializable: query.contains("serializable=true"),
-                ignoresSpace: path == "/readyz" || query.contains("exclude=NOSPACE")
+                replica,
+                isSerializable: query.contains("serializable=true") || path == "/readyz/serializable_read",
+                ignoresSpace: path != "/health" || query.contains("exclude=NOSPACE")
             ) { reason in
                 let status = reason == nil ? 200 : 503
                 guard path == "/health" else { return respond(EtcdGateway.text(status, reason ?? "ok")) }

@@ -7,19 +7,21 @@ final class RestoreComponents {
     private let uploads: UploadReceiver
     private let supervisor: RestoreSupervisor
     private let deletedLocks: DeletedLockReporter
+    private let expirer: BackupExpirer
 
     init(root: RootReplica, host: NamespaceHost, survey: ReplicaSurvey, relay: RelayService) {
         builder = SeedBuilder(root: root, host: host)
         uploads = UploadReceiver(root: root, host: host, builder: builder)
         supervisor = RestoreSupervisor(root: root, host: host)
         deletedLocks = DeletedLockReporter(root: root, host: host)
+        expirer = BackupExpirer(root: root)
         handler = RestoreHandler(root: root, survey: survey, relay: relay, builder: builder, uploads: uploads)
     }
 
     var deadline: Instant {
         let jobs: Instant = min(
             min(handler.deadline, builder.deadline), min(uploads.deadline, supervisor.deadline))
-        return min(jobs, deletedLocks.deadline)
+        return min(jobs, min(deletedLocks.deadline, expirer.deadline))
     }
 
     func catalogueChanged() {
@@ -35,5 +37,6 @@ final class RestoreComponents {
         handler.advance()
         supervisor.advance()
         deletedLocks.advance()
+        expirer.advance()
     }
 }

@@ -30,7 +30,7 @@ final class RestoreHandler: EnvironmentAccess {
         var isCurrent: Bool = false
         var failure: ProblemCode?
         var backups: RecentBackups?
-        var backupBytes: [Int] = []
+        var planned: [PlannedBackup] = []
         /// Other requests take their turns while this one waits for recent files.
         var nextSearch: Instant = .zero
         /// A recovery that is being compared with the backups.
@@ -110,9 +110,9 @@ final class RestoreHandler: EnvironmentAccess {
             }
             job = declared
         case .recover: job = try recovery(for: request)
-        case .fromLocation(let source, let time):
+        case .fromLocation(let source, let time, let history):
             try authorize(Namespace.split(source).namespace, request)
-            job = try searchLocation(for: source, at: time, request)
+            job = try searchLocation(for: source, at: time, in: history, request)
         }
         if let job { try begin(job, request) }
         return job != nil
@@ -143,11 +143,13 @@ final class RestoreHandler: EnvironmentAccess {
         root.responder.send(
             request.handle,
             root.responder.api.render(
-                planned: planned, backupBytes: request.backupBytes, traits: request.plan.traits,
+                planned: planned, backups: request.planned, traits: request.plan.traits,
                 context: root.core.responseContext()))
     }
 
-    private func searchLocation(for source: String, at time: WallTime?, _ request: Pending) throws(Problem)
+    private func searchLocation(
+        for source: String, at time: WallTime?, in history: HistoryID?, _ request: Pending
+    ) throws(Problem)
         -> RestoreJob?
     {
         guard let (owner, task) = search else {
@@ -159,6 +161,7 @@ final class RestoreHandler: EnvironmentAccess {
                     isDeleted: source != Namespace.defaultName
                         && root.core.keyspace.shards(of: source).isEmpty)
             backups.isFlushing = true
+            backups.history = history
             survey.flushBackups(of: source)
             request.backups = backups
             search = (
@@ -178,7 +181,7 @@ final class RestoreHandler: EnvironmentAccess {
         search = nil
         owner.nextSearch = now + RecentBackups.retryInterval
         guard owner === request, let found = try result.mapError(\.problem).get() else { return nil }
-        request.backupBytes = found.backupBytes
+        request.planned = found.backups
         return found.job
     }
 

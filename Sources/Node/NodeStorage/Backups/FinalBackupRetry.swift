@@ -2,9 +2,7 @@ package import Primitives
 
 /// Decides when a final backup is attempted, and when the node stops waiting for it.
 package struct FinalBackupRetry {
-    /// How long a directory is kept for its backup.
-    static let timeout: Instant.TimeAmount = .seconds(24 * 3_600)
-    /// The same while the disk is full, since deleting a namespace must free its space.
+    /// How long a directory is kept while the disk is full, since deleting a namespace must free its space.
     static let fullDiskTimeout: Instant.TimeAmount = .seconds(30)
     private static let firstDelay: Instant.TimeAmount = .milliseconds(250)
     private static let maxDelay: Instant.TimeAmount = .seconds(5)
@@ -26,6 +24,6 @@ package struct FinalBackupRetry {
     }
 
     package func hasExpired(at now: Instant, isDiskFull: Bool) -> Bool {
-        now - since >= (isDiskFull ? Self.fullDiskTimeout : Self.timeout)
+        isDiskFull && now - since >= Self.fullDiskTimeout
     }
 }

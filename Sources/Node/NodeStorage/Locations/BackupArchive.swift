@@ -12,13 +12,15 @@ struct BackupArchive {
         let stream: BackupStream = try open()
         var reader: BackupReader = try BackupReader(stream)
         guard let first = reader.nextPart else {
-            let store = StorePlan(
-                name: name, cluster: try reader.snapshotHeader().cluster, bytes: stream.size ?? 0)
+            let header: CheckpointHeader = try reader.snapshotHeader()
+            var store: StorePlan = StorePlan(name: name, cluster: header.cluster, bytes: stream.size ?? 0)
+            store.completeUntil = header.lastTime
             return NamespacePlan(settings: nil, stores: [store])
         }
         let root: LoadedBackup = try reader.load()
         guard name != Namespace.defaultName else {
-            let store: StorePlan = StorePlan(name: name, cluster: root.header.cluster, bytes: first.bytes)
+            var store: StorePlan = StorePlan(name: name, cluster: root.header.cluster, bytes: first.bytes)
+            store.completeUntil = reader.archivedAt
             return NamespacePlan(settings: nil, stores: [store])
         }
         let entries: [Namespace] = root.keyspace.shards(of: name)
@@ -27,11 +29,12 @@ struct BackupArchive {
             sizes[part.name] = part.bytes
             try reader.skip()
         }
-        let stores: [StorePlan] = entries.compactMap { entry in
+        var stores: [StorePlan] = entries.compactMap { entry in
             let cluster: ClusterID = Namespace.clusterID(of: entry.group, in: root.header.cluster)
             return sizes[entry.name].map { StorePlan(name: entry.name, cluster: cluster, bytes: $0) }
         }
         guard !stores.isEmpty, stores.count == entries.count else { throw missing(name) }
+        for index in stores.indices { stores[index].completeUntil = reader.archivedAt }
         return NamespacePlan(settings: entries.first, stores: stores)
     }
 

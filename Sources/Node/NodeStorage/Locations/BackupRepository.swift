@@ -14,6 +14,8 @@ package struct StorePlan: Equatable, Sendable {
     package let bytes: Int
     /// The size of the full backup. Changes may overwrite each other, so only it predicts the state's.
     package let stateBytes: Int
+    /// The time up to which the files confirm that no write is missing; nil if it is unknown.
+    package internal(set) var completeUntil: WallTime?
     /// The last sign of activity in a location, and whether that was a final backup.
     var activeUntil: WallTime?
     var isClosed: Bool = false
@@ -38,6 +40,7 @@ package struct StorePlan: Equatable, Sendable {
         self.init(
             name: name, cluster: source.cluster ?? .zero, bytes: selection.bytes,
             stateBytes: selection.bases.first?.bytes)
+        completeUntil = selection.completeUntil
         isClosed = source.isClosed
         activeUntil = max(source.end, selection.segment.end)
         history = source.id
@@ -53,8 +56,8 @@ package struct NamespacePlan: Sendable {
     package let stores: [StorePlan]
     /// The last activity of each history of this name that has no final backup, whether or not it was chosen.
     var openHistories: [WallTime] = []
-    /// Names a deleted namespace that the operator may have meant.
-    package internal(set) var warning: String?
+    /// Names the choices if the operator may have meant a deleted namespace of the same name.
+    var ambiguity: String?
 }
 
 /// Reads namespaces from a directory, a bucket or a single file. Its calls block, and it writes nothing.
@@ -124,6 +127,14 @@ package final class BackupRepository {
                 return backup
             } catch { throw error.about(store.name) }
         }
+    }
+
+    /// Whether a store's group leads to its history without ``HistoryChoice/required``, as in a restore job.
+    func isFoundByGroup(_ store: StorePlan, at time: RestoreTime) throws(BackupReadError) -> Bool {
+        let required: [HistoryID] = exchange(&choice.required, with: [])
+        defer { choice.required = required }
+        let index: BackupIndex = try index()
+        return (try? index.history(of: store.name, cluster: store.cluster, at: time))?.id == store.history
     }
 
     func index(requiring history: HistoryID? = nil) throws(BackupReadError) -> BackupIndex {

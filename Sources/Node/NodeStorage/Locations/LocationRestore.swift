@@ -87,9 +87,7 @@ private struct LocationRestore {
             [total = rootFiles.bytes] in
             progress("\(Namespace.defaultName): read", $0, total)
         }
-        if time != .latest, root.keyspace.access.isBootstrapped {
-            try keepLaterRevocations(of: history, in: &root)
-        }
+        try root.keepRevocations(recordedIn: index, of: history.id, for: memberList)
         let jobs: [RestoreJob] = root.keyspace.restoreJobs
         var namespaces: NamespaceRestore = try NamespaceRestore(&root, options, configuration, memberList)
         let entries: [Namespace] = root.keyspace.namespaces().filter {
@@ -111,7 +109,7 @@ private struct LocationRestore {
                 "--history \(unused) is no history of this cluster: see parley backup list")
         }
         onPlan(plan)
-        var summary: BackupSummary = root.summary
+        var summary: BackupSummary = root.restoreSummary
         summary.warnings += notes
         if let problem = index.subdirectoryProblem(of: history) { summary.warnings.append(problem) }
         let point: RestorePoint = RestorePoint(
@@ -120,22 +118,6 @@ private struct LocationRestore {
         try write(stores, to: &namespaces, &summary, progress)
         try namespaces.finish(root: &root, progress)
         return summary
-    }
-
-    private func keepLaterRevocations(of history: BackupHistory, in root: inout LoadedBackup)
-        throws(BackupReadError)
-    {
-        do throws(BackupReadError) {
-            let end: RestoreTime = try RestorableSpan(of: history, in: index.files).nearest(to: .latest)
-            let files: StoreSelection = try StoreSelection(history, at: end, in: index.files)
-            let latest: Keyspace = try files.load(progress: { _ in true }).keyspace
-            if latest.appliedIndex > root.keyspace.appliedIndex { root.keepRevocations(of: latest) }
-        } catch {
-            // Damage after the time may be why it was chosen.
-            guard error.affectsOneFile else { throw error }
-            root.summary.warnings.append(
-                "the later files can't be read, so revoke again what was revoked after \(time): \(error)")
-        }
     }
 
     private func write(
@@ -154,7 +136,7 @@ private struct LocationRestore {
             let part: LoadedBackup = try load(files, named: entry.name) { bytes in
                 read.bytes.withLock { $0[entry.name] = bytes }
             }
-            let summary: BackupSummary = part.summary
+            let summary: BackupSummary = part.restoreSummary
             return (summary, try namespaces.write(entry.name, from: part) { _, _, _ in })
         }
         for (store, result) in zip(hosted, results) {
@@ -201,12 +183,8 @@ private struct LocationRestore {
         throws(BackupReadError) -> StoreSelection
     {
         do throws(BackupReadError) {
-            // A namespace that still waited for hosts is only in the backups that the cluster came from.
-            guard !namespace.isDeferred else {
-                throw BackupReadError(
-                    .notFound, "it was waiting for hosts, so it needs parley ns restore afterwards")
-            }
             let group: ClusterID = Namespace.clusterID(of: namespace.group, in: cluster)
+            if namespace.isDeferred { return try selectSeed(of: namespace, group: group, under: root) }
             return try select(try index.history(of: namespace.name, cluster: group, under: root, at: time))
         } catch {
             guard error.affectsOneFile, error.kind != .encrypted else { throw error.about(namespace.name) }
@@ -223,6 +201,21 @@ private struct LocationRestore {
                 "namespace \(namespace.name), created at \(namespace.createdAt.rfc3339): \(error). To "
                     + "restore only the others, add --without-namespace \(namespace.baseName)")
         }
+    }
+
+    /// A namespace that waits for hosts has taken no write. Its backup is that of its seed, which has no
+    /// history ID.
+    private func selectSeed(of namespace: Namespace, group: ClusterID, under root: BackupHistory)
+        throws(BackupReadError) -> StoreSelection
+    {
+        let all: [BackupHistory] = try index.histories(of: [namespace.name])
+        let seed: BackupHistory? = all.last { history in
+            history.cluster == group && !history.isIdentified
+                && !index.roots.contains { $0.replaces(root) && $0.start <= history.start }
+        }
+        if let seed { return try StoreSelection(seed, at: .latest, in: index.files) }
+        let history: BackupHistory = try index.history(among: all, cluster: group, under: root, at: time)
+        return try StoreSelection(history, at: time, assumesIdle: true, in: index.files)
     }
 
     private func command(repeating job: RestoreJob) -> String {

@@ -4,6 +4,9 @@ import Store
 
 /// Finds the stores of a namespace or of one shard as of a time, by their manifests.
 struct NamespaceSearch {
+    /// After this long, a reused name no longer stands for the deleted namespace too.
+    private static let establishedMilliseconds: Int64 = 7 * 86_400_000
+
     let name: String
     let time: RestoreTime
     let index: BackupIndex
@@ -17,7 +20,7 @@ struct NamespaceSearch {
             name == Namespace.defaultName ? index.roots : try index.histories(of: [name, "\(name).0"])
         var plan: NamespacePlan = try plan(among: histories)
         plan.openHistories = histories.filter { !$0.isClosed }.map(\.end)
-        plan.warning = warningOfReusedName(plan, among: histories)
+        plan.ambiguity = ambiguity(of: plan, among: histories)
         let used: [HistoryID] = plan.stores.flatMap { [$0.history, $0.clusterHistory] }.compactMap(\.self)
         let isKnown: Bool = plan.stores.allSatisfy { $0.clusterHistory != nil }
         for id in index.choice.required
@@ -29,15 +32,29 @@ struct NamespaceSearch {
     }
 
     /// A tool may have created a deleted namespace again, empty, before the operator restores it.
-    private func warningOfReusedName(_ plan: NamespacePlan, among histories: [BackupHistory]) -> String? {
-        guard let created = origin(of: plan.stores.first?.history, among: histories) else { return nil }
+    private func ambiguity(of plan: NamespacePlan, among histories: [BackupHistory]) -> String? {
+        guard let chosen = histories.first(where: { $0.id == plan.stores.first?.history }),
+            !index.choice.required.contains(chosen.id), let created = origin(of: chosen.id, among: histories)
+        else { return nil }
         let earlier: [BackupHistory] = histories.filter {
             $0.clusterHistory == created.clusterHistory && $0.hasServed && created.replaces($0)
         }
-        return HistoryChoice.newest(of: earlier).last.map {
-            "'\(name)' was deleted and created again before these backups; for the earlier namespace, "
-                + "use --from \(index.files.location) --history \($0.id)"
-        }
+        guard let lastEnd = earlier.map(\.end).max() else { return nil }
+        // The manifests of 0.5.0 have no time of creation.
+        let recorded: WallTime? = created.manifest?.store.settings?.createdAt
+        let creation: WallTime = recorded.flatMap { $0.milliseconds > 0 ? $0 : nil } ?? lastEnd
+        let isAmbiguous: Bool =
+            time == .latest
+            ? chosen.end.milliseconds - creation.milliseconds < Self.establishedMilliseconds
+            : time.limit <= lastEnd || time.limit < creation
+        guard isAmbiguous else { return nil }
+        let deleted: [String] = earlier.filter { old in !earlier.contains { $0.manifest?.parent == old.id } }
+            .reversed().map {
+                let options: String = time == .latest || time.limit <= $0.end ? "" : " instead of --at"
+                return "--history \($0.id)\(options) for the one that ended at \($0.end.rfc3339)"
+            }
+        return "'\(name)' was deleted and created again; choose with "
+            + (deleted + ["or --history \(chosen.id) for the new one"]).joined(separator: ", ")
     }
 
     /// Follows a history's restores back to the one that began empty; nil if that is not among `histories`.

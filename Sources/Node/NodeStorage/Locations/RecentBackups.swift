@@ -17,6 +17,8 @@ package struct RecentBackups: Sendable {
     private let isDeleted: Bool
     /// Whether the nodes are asked to back up the namespace now.
     package var isFlushing: Bool = false
+    /// The history that the client of a node has chosen.
+    package var history: HistoryID?
     private let start: Int64 = Clock.wallTime().milliseconds
 
     package init(namespace: String, at time: RestoreTime, isDeleted: Bool = false) {
@@ -38,7 +40,10 @@ package struct RecentBackups: Sendable {
             guard error.isAfterEnd, awaitsFlush || awaitsClose || isRecent(time.limit) else { throw error }
             return nil
         }
+        if let ambiguity = plan.ambiguity { throw BackupReadError(.foreign, ambiguity) }
         guard time == .latest else { return plan }
+        // The live namespace's files do not matter if an earlier one was chosen.
+        if !repository.choice.required.isEmpty, plan.stores.allSatisfy(\.isClosed) { return plan }
         let open: [WallTime] = plan.stores.filter { !$0.isClosed }.compactMap(\.activeUntil)
         if awaitsFlush, plan.stores.compactMap(\.activeUntil).contains(where: { $0.milliseconds < start }) {
             return nil

@@ -64,33 +64,11 @@ package struct LoadedBackup {
         if let end { warnOfEnd(at: end) }
     }
 
-    /// Keeps the credentials invalid that have ended between this state and `later`.
-    mutating func keepRevocations(of later: Keyspace) {
-        let hadAdministrator: Bool = keyspace.access.hasPermanentAdministrator
-        let removed: [String] = keyspace.keepRevocations(of: later)
-        if !removed.isEmpty {
-            let rest: String = removed.count > 10 ? " and \(removed.count - 10) more" : ""
-            let names: String = removed.prefix(10).joined(separator: ", ")
-            summary.warnings.append("users that were removed later stay removed: \(names)\(rest)")
-        }
-        guard hadAdministrator, !keyspace.access.hasPermanentAdministrator,
-            let name = keyspace.access.users.values.filter(\.isAdministrator).map(\.name).min()
-        else { return }
-        summary.warnings.append(
-            "all credentials of administrators were revoked later: start the cluster, and run "
-                + "parley recover DIRECTORY --administrator \(name)")
-    }
-
-    /// Returns the state at the end of the incremental files that follow this single file.
-    func latestState(after path: String, changes: String?, identities: [AgeIdentity]) -> Keyspace {
-        let location: BackupLocation = BackupLocation(path)
-        var latest: Keyspace = keyspace
-        // A failure leaves the state where the usable files end, which may be why a time was chosen.
-        _ = try? AdjacentFiles(
-            after: header, of: keyspace.historyID, named: location.name, in: changes ?? location.directory,
-            identities: identities
-        ).replay(on: &latest, to: .latest, assumesIdle: true)
-        return latest
+    /// The summary of a restore, which also states the lock delay.
+    var restoreSummary: BackupSummary {
+        var result: BackupSummary = summary
+        if let delays = laterLocks.summary(in: keyspace).text { result.warnings.append(delays) }
+        return result
     }
 
     mutating func warnOfEnd(at time: WallTime) {

@@ -14,6 +14,10 @@ public struct BackupSummary: Sendable {
     public internal(set) var revision: Revision
     /// The time of the last change.
     public internal(set) var time: WallTime
+    /// When an archive was taken; nil for a single store's file.
+    var archivedAt: WallTime?
+    /// The last time at which the backup is known to have been current.
+    package var completeUntil: WallTime { archivedAt ?? time }
     /// The number of keys.
     public internal(set) var keys: Int
     /// The other namespaces that were verified or restored, and the number of keys in each.
@@ -60,6 +64,7 @@ package func verifyBackup(
         var root: LoadedBackup = try reader.load()
         try root.move(to: nil, from: path, changes: nil, completeUntil: nil)
         var summary: BackupSummary = root.summary
+        summary.archivedAt = reader.archivedAt
         summary.absentNamespaces = root.keyspace.namespaces().filter(\.isReady).map(\.name)
         while let name = reader.nextPart?.name {
             var part: LoadedBackup = try reader.load()
@@ -86,13 +91,11 @@ package func restoreBackup(
             var reader: BackupReader = try openBackup(path, identities, progress)
             var root: LoadedBackup = try reader.load()
             try root.move(to: point, from: path, changes: options.changes, completeUntil: reader.archivedAt)
-            if options.time ?? .latest != .latest, root.keyspace.access.isBootstrapped {
-                root.keepRevocations(
-                    of: root.latestState(after: path, changes: options.changes, identities: identities))
-            }
+            try root.keepRevocations(
+                beside: path, changes: options.changes, identities: identities, for: memberList)
             var namespaces: NamespaceRestore = try NamespaceRestore(&root, options, configuration, memberList)
             try namespaces.place(&root)
-            var summary: BackupSummary = root.summary
+            var summary: BackupSummary = root.restoreSummary
             try namespaces.restoreFiles(options, to: point, identities, into: &summary, progress)
             while let name = reader.nextPart?.name {
                 var part: LoadedBackup = try reader.load()
@@ -101,7 +104,7 @@ package func restoreBackup(
                 try part.move(
                     namespace: name, to: point, from: path,
                     changes: changes ?? directory(of: name, beside: path), completeUntil: reader.archivedAt)
-                summary.add(part.summary, named: name)
+                summary.add(part.restoreSummary, named: name)
                 namespaces.complete(name, bytes: try namespaces.write(name, from: part, progress))
             }
             try namespaces.finish(root: &root, progress)
@@ -120,7 +123,7 @@ extension NamespaceRestore {
             var part: LoadedBackup = try loadBackup(file, identities: identities, progress)
             let changes: String? = options.changes.map { "\($0)/ns-\(name)" }
             try part.move(namespace: name, to: point, from: file, changes: changes, completeUntil: nil)
-            summary.add(part.summary, named: name)
+            summary.add(part.restoreSummary, named: name)
             complete(name, bytes: try write(name, from: part, progress))
         }
     }

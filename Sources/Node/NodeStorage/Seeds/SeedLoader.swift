@@ -9,8 +9,8 @@ package import Workers
 /// Reads the sources of restore jobs, and writes their seeds. Every method blocks.
 package struct SeedLoader: Sendable {
     package typealias Failure = RestoreJob.Failure
-    /// A job, and for each of its shards the size of the files to read.
-    package typealias Plan = (job: RestoreJob, backupBytes: [Int])
+    /// A job, and the files to read for each of its shards.
+    package typealias Plan = (job: RestoreJob, backups: [PlannedBackup])
 
     /// Writing a byte costs this much less than downloading it.
     private static let writeCostDivisor: Int = 8
@@ -38,6 +38,7 @@ package struct SeedLoader: Sendable {
     /// Returns nil if the search is to be repeated, because more files are expected.
     package func plan(restoring target: String, from source: RecentBackups) throws(Failure) -> Plan? {
         let repository: BackupRepository = try repository()
+        repository.choice.required = source.history.map { [$0] } ?? []
         let found: NamespacePlan?
         do throws(BackupReadError) { found = try source.tryPlan(in: repository) } catch {
             guard error.kind == .cancelled else { throw Failure(error) }
@@ -50,12 +51,24 @@ package struct SeedLoader: Sendable {
         guard plan.stores.count == 1 || Namespace.split(target).shard == nil else {
             throw Failure(.backupInvalid, "'\(source.name)' has several shards, so it can't replace one")
         }
+        for store in plan.stores where source.history != nil {
+            let isFound: Bool
+            do throws(BackupReadError) {
+                isFound = try repository.isFoundByGroup(store, at: source.time)
+            } catch {
+                throw Failure(error)
+            }
+            guard isFound else {
+                throw Failure(
+                    .backupInvalid,
+                    "the nodes can't tell this history from another: add --from with the location")
+            }
+        }
         var job: RestoreJob = RestoreJob(
             restoring: target, from: plan.stores.map { ($0.name, $0.cluster, $0.stateBytes) },
             settings: plan.settings)
         if case .time(let time) = source.time { job.time = time }
-        if let warning = plan.warning { job.warnings.append(warning) }
-        return (job, plan.stores.map(\.bytes))
+        return (job, plan.stores.map { PlannedBackup(bytes: $0.bytes, completeUntil: $0.completeUntil) })
     }
 
     /// Makes a recovery take each shard from the backups if they reach beyond its survivor's log.
@@ -107,7 +120,7 @@ package struct SeedLoader: Sendable {
             }
         }
         var contents: RestoreJob.Contents = try write(try read(survivor), as: shard)
-        contents.warnings = warnings
+        contents.warnings += warnings
         return contents
     }
 
@@ -138,7 +151,7 @@ package struct SeedLoader: Sendable {
             let bytes: Int = total - exchange(&writtenBytes, with: total)
             pacer.wait(after: bytes / Self.writeCostDivisor, isCancelled: isCancelled)
         }
-        contents.warnings = warnings
+        contents.warnings += warnings
         return contents
     }
 
@@ -158,7 +171,10 @@ package struct SeedLoader: Sendable {
         } catch {
             throw Failure(.backupUnavailable, "\(node.name) can't write the restored data: \(error)")
         }
-        return RestoreJob.Contents(of: keyspace)
+        let delays: String? = keyspace.lockDelays.text
+        var contents: RestoreJob.Contents = RestoreJob.Contents(of: keyspace)
+        if let delays { contents.warnings.append(delays) }
+        return contents
     }
 
     func checkMemory(adding bytes: Int) throws(Failure) {

@@ -25,6 +25,12 @@ package struct ReplicatedStateChecks {
         _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.TimeAmount)?
     ) -> [ScopedCheck] {
         locks() + queues(growth) + failures(tasks) + schedules() + keys() + services() + issuers()
+            + lockDelays()
+    }
+
+    private func lockDelays() -> [ScopedCheck] {
+        guard let delays = keyspace.lockDelays.text else { return [] }
+        return [(RequiredPermission(.read, .cluster), LockDelayStats(delays: delays))]
     }
 
     /// Only an issuer that is near its quota is inspected.

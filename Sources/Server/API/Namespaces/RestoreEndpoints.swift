@@ -9,7 +9,7 @@ package import Store
 public struct RestorePlan: Sendable {
     package enum Step: Sendable {
         /// Restore from this name in the nodes' backup location; nil for the latest state.
-        case fromLocation(source: String, time: WallTime?)
+        case fromLocation(source: String, time: WallTime?, history: HistoryID?)
         /// Start a job whose data the client will send.
         case fromUpload(RestoreJob)
         case recover
@@ -41,12 +41,26 @@ public struct RestorePlan: Sendable {
     }
 }
 
+/// The files from which a dry run would restore a shard.
+package struct PlannedBackup: Sendable {
+    let bytes: Int
+    let completeUntil: WallTime?
+
+    package init(bytes: Int, completeUntil: WallTime?) {
+        self.bytes = bytes
+        self.completeUntil = completeUntil
+    }
+}
+
 extension RouteEntry {
     private static let uploadMembers: [String] = ["shards", "depth", "replicas", "max_bytes", "bytes"]
     private static let uploadSizes: ClosedRange<UInt64> = 0...(1 << 50)
 
     static let restores: [RouteEntry] = [
-        start("restoreNamespace", "/ns/{namespace}/restore", ["source", "at", "upload"] + uploadMembers) {
+        start(
+            "restoreNamespace", "/ns/{namespace}/restore",
+            ["source", "at", "history", "upload"] + uploadMembers
+        ) {
             target, body throws(Problem) in try restoreStep(target, body)
         }
         .errors(.featureDisabled, .backupNotFound, .backupInvalid, .backupUnavailable),
@@ -143,7 +157,13 @@ extension RouteEntry {
             throw Problem.invalid("upload", "must be true or false")
         }
         let at: String? = try body.text("at")
+        let named: String? = try body.text("history")
+        let history: HistoryID? = named.flatMap { UInt64($0, radix: 16) }.map { HistoryID($0) }
+        guard named == nil || history != nil else {
+            throw Problem.invalid("history", "must be an ID that parley backup list shows")
+        }
         if isUpload {
+            guard named == nil else { throw Problem.invalid("history", "can't be combined with upload") }
             guard at == nil else { throw Problem.invalid("at", "can't be combined with upload") }
             return .fromUpload(try uploadJob(target, source: source, body))
         }
@@ -154,7 +174,7 @@ extension RouteEntry {
         guard time != nil || at == nil || at == "latest" else {
             throw Problem.invalid("at", "must be latest, or a time such as 2026-11-22T10:00:00Z")
         }
-        return .fromLocation(source: source, time: time)
+        return .fromLocation(source: source, time: time, history: history)
     }
 
     private static func uploadJob(_ target: String, source: String, _ body: AuthRequestBody) throws(Problem)
@@ -183,7 +203,7 @@ extension RouteEntry {
     }
 
     fileprivate static func write(
-        _ job: RestoreJob, isDryRun: Bool = false, backupBytes: [Int] = [],
+        _ job: RestoreJob, isDryRun: Bool = false, backups: [PlannedBackup] = [],
         isServing: (RestoreJob.Shard) -> Bool = { _ in false }, to json: inout JSONWriter
     ) {
         json.field("namespace", job.name)
@@ -214,7 +234,10 @@ extension RouteEntry {
             json.field("node", shard.seed.nodeName)
             json.field("state", isServing(shard) ? "ready" : shard.isLoaded ? "loaded" : "pending")
             json.field("bytes", shard.contents.bytes)
-            if index < backupBytes.count { json.field("backup_bytes", backupBytes[index]) }
+            if index < backups.count {
+                json.field("backup_bytes", backups[index].bytes)
+                if let time = backups[index].completeUntil { json.field("complete_until", time.rfc3339) }
+            }
             if shard.isLoaded || job.source == .replica {
                 json.field("keys", shard.contents.keys)
                 json.field("revision", shard.contents.revision)
@@ -230,11 +253,11 @@ extension RouteEntry {
 extension HTTPAPI {
     /// Renders the job that a dry run would start.
     package func render(
-        planned job: RestoreJob, backupBytes: [Int], traits: RequestTraits, context: ResponseContext
+        planned job: RestoreJob, backups: [PlannedBackup], traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         json(revision: context.revision, traits: traits, context: context) { json in
             json.beginObject()
-            RouteEntry.write(job, isDryRun: true, backupBytes: backupBytes, to: &json)
+            RouteEntry.write(job, isDryRun: true, backups: backups, to: &json)
             json.endObject()
         }
     }

@@ -202,7 +202,7 @@ extension Keyspace {
         if !names.isEmpty { removeBindings(Set(names)) }
     }
 
-    fileprivate mutating func removeIssuer(_ name: String) {
+    mutating func removeIssuer(_ name: String) {
         removeBindings(bindingNames(of: name))
         removeUsers(of: name)
         removeMetadata(of: name)
@@ -264,7 +264,7 @@ extension Keyspace {
         coordination.set(RowKey(.identityEpoch), access.identities.epoch)
     }
 
-    fileprivate mutating func removeBindings(_ names: Set<String>) {
+    mutating func removeBindings(_ names: Set<String>) {
         let old: [ClaimBinding] = names.sorted().compactMap { access.identities.bindings[$0] }
         for name in names.sorted() {
             access.identities.bindings[name] = nil
@@ -284,7 +284,7 @@ extension Keyspace {
         removeTokens { users.contains($0.user) }
     }
 
-    fileprivate mutating func removeMetadata(of issuer: String) {
+    mutating func removeMetadata(of issuer: String) {
         access.identities.metadata[issuer] = nil
         coordination.remove(RowKey(.issuerMetadata, issuer))
     }

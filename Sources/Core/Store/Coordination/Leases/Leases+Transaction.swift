@@ -36,7 +36,8 @@ extension Keyspace {
     mutating func leaseID(_ choice: LeaseChoice, for key: UnsafeRawBufferPointer, isConditional: Bool = false)
         -> String?
     {
-        switch choice {
+        if isConditional { recordLockKey(unsafe Array(key), lease: choice) }
+        return switch choice {
         case .existing(let id): id
         case .current: unsafe current.find(SearchKey(key)).flatMap { unsafe Row($0).lease }
         case .dedicated(let milliseconds):

@@ -172,11 +172,21 @@ package struct InheritLocks: Action {
                 state.keep(record)
             }
         }
+        var longest: (all: Int64, long: Int64) = (0, 0)
         for var entry in heirs {
             entry.restored.awaitsLocks = false
             entry.restored.lockDelay = common
             entry.restored.lockDelay.formUnion(own[entry.name] ?? LockDelay())
             state.set(entry)
+            longest.all = max(longest.all, entry.restored.lockDelay.milliseconds)
+            longest.long = max(longest.long, entry.restored.lockDelay.longest)
+        }
+        if state.rules.sparesLeasedData, !isEmpty, var job = state.restoreJob(of: name),
+            let text = LockDelaySummary(all: longest.all, long: longest.long).text,
+            !job.shards.contains(where: { $0.contents.warnings.contains(text) })
+        {
+            job.warnings.append(text)
+            state.set(job)
         }
         return NamespaceChange()
     }

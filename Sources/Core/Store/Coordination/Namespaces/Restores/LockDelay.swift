@@ -15,7 +15,7 @@ package struct LockDelay: FieldCodable, Equatable {
     static let unlimitedSession: Int64 = 60_000
     /// Lets the restored leases end before the delay does.
     static let margin: Int64 = 1_000
-    /// Limits the search. With more leases, all locks count as omitted.
+    /// With more short leases, all locks count as omitted.
     private static let maxSearched: Int = 100_000
     /// More keys than this under a long lease are probably data, unless they are named like locks.
     private static let maxLockKeys: Int = 2
@@ -23,7 +23,7 @@ package struct LockDelay: FieldCodable, Equatable {
     package static let longLocks: LockID = LockID(.lock, "restore-delay")
 
     /// The delay of all locks.
-    fileprivate var milliseconds: Int64 = 0
+    private(set) var milliseconds: Int64 = 0
     fileprivate var holders: LongHolders = LongHolders()
     /// The keys that may be locks, but are probably data, such as those with a time to live of their own.
     /// They must not displace the holders.
@@ -33,20 +33,20 @@ package struct LockDelay: FieldCodable, Equatable {
     /// Covers only the short leases, which needs no search and rarely changes.
     package init(ofShortLeasesIn state: Keyspace) { milliseconds = state.longestLease }
 
-    /// Examines the leases of a state that is about to be replaced.
-    package init(after state: Keyspace) { self.init(after: state, searching: Self.maxSearched) }
-
     /// Also lists the holders of short leases, which suffices for a state that can no longer change.
     package init(afterClosing state: Keyspace) {
         self.init(after: state)
         guard !omitsLongHolders else { return }
-        let leases: [Lease] = state.leases(limit: Self.maxSearched)
+        var leases: [Lease] = []
+        state.forEachLease {
+            if $0.delay < Self.longLease, leases.count < Self.maxSearched { leases.append($0) }
+        }
         if leases.count == Self.maxSearched { holders.omit(.full, milliseconds: milliseconds) }
         holders.omit(.full, milliseconds: state.remainingDelay(in: Keyspace.allLocks))
         var data: (keys: BloomFilter, milliseconds: Int64) = (BloomFilter(), 0)
-        for lease in leases where lease.delay < Self.longLease {
+        for lease in leases {
             // Among ``keys``, these would displace the long ones.
-            Self.forEachHolder(of: lease, in: state) { holder, isLock in
+            Self.forEachHolder(of: lease, in: state) { holder, isLock, _ in
                 if isLock { return holders.insert(holder) }
                 data.keys.insert(holder.lock)
                 data.milliseconds = max(data.milliseconds, holder.milliseconds)
@@ -61,50 +61,59 @@ package struct LockDelay: FieldCodable, Equatable {
         }
     }
 
-    init(after state: Keyspace, searching limit: Int) {
-        let leases: [Lease] = state.leases(limit: limit)
+    /// Examines the leases of a state that is about to be replaced.
+    package init(after state: Keyspace) {
         milliseconds = state.longestLease
-        if leases.count == limit {
-            holders.omit(.full, milliseconds: state.longestLongLease(of: .holders))
-            keys.omit(.full, milliseconds: state.longestLongLease(of: .keys))
-        }
         holders.formUnion(state.omitted(.holders))
         keys.formUnion(state.omitted(.keys))
         for row in state.coordination.keys(RowKey(.restoreDelay)) {
             guard let lock = row.delayHash else { continue }
             add(Holder(lock: lock, proof: row.lastName, milliseconds: state.remainingDelay(in: row)))
         }
-        for lease in leases where lease.delay >= Self.longLease {
-            Self.forEachHolder(of: lease, in: state) { holder, isLock in
-                if isLock { add(holder) } else { keys.insert(holder) }
+        var locks: [Holder] = []
+        var sample: LeasedKeySample = LeasedKeySample()
+        state.forEachLease { lease in
+            guard lease.delay >= Self.longLease else { return }
+            Self.forEachHolder(of: lease, in: state) { holder, isLock, key in
+                guard let key else { return locks.append(holder) }
+                sample.add(key, holder, isLock: isLock && !lease.isPrivate, under: lease)
             }
         }
+        let chosen: [LeasedKeySample.Key] = sample.chosen()
+        let isExact: Bool = state.rules.sparesLeasedData
+        holders.insert(contentsOf: locks + chosen.filter(\.isLock).map(\.holder), isExact: isExact)
+        keys.insert(contentsOf: chosen.filter { !$0.isLock }.map(\.holder), isExact: isExact)
     }
 
-    /// Visits a lease's locks, memberships and keys. `isLock` is false for a key that is probably data.
+    /// Visits a lease's locks, memberships and keys. `isLock` is false for a key that is probably data, and
+    /// `key` is nil for a holder that is certainly none.
     private static func forEachHolder(
-        of lease: Lease, in state: Keyspace, _ body: (Holder, _ isLock: Bool) -> Void
+        of lease: Lease, in state: Keyspace, _ body: (Holder, _ isLock: Bool, _ key: [UInt8]?) -> Void
     ) {
         for row in state.holds(ofLease: lease.id) {
             if row.kind == .lockHolder {
                 let proof: String = "\(lease.id) #\(row.lastNumber)"
-                body(Holder(lock: LockID(of: row).delayHash, proof: proof, milliseconds: lease.delay), true)
+                body(
+                    Holder(lock: LockID(of: row).delayHash, proof: proof, milliseconds: lease.delay), true,
+                    nil)
             } else if row.kind == .groupMember || row.kind == .fencedMember {
                 let group: UInt64 = RowKey(.group, row.firstName).delayedHash
-                body(Holder(lock: group, proof: lease.id, milliseconds: lease.delay), true)
+                body(Holder(lock: group, proof: lease.id, milliseconds: lease.delay), true, nil)
             }
         }
         guard !lease.isPrivate || lease.hasLockKey else { return }
+        let isSession: Bool = !lease.isPrivate && state.hasSession(lease.id)
         let hasOnlyLocks: Bool =
-            state.keys(ofLease: lease.id, limit: maxLockKeys + 1).count <= maxLockKeys
-            || state.hasSession(lease.id)
-        let suffixes: [[UInt8]] = contenderSuffixes(ofLease: lease.id)
+            lease.isPrivate || isSession
+            || state.keys(ofLease: lease.id, limit: maxLockKeys + 1).count <= maxLockKeys
+        let suffixes: [[UInt8]] = lease.isPrivate ? [] : contenderSuffixes(ofLease: lease.id)
         state.forEachKey(ofLease: lease.id) { row in
             let key: [UInt8] = row.key
             let name: ArraySlice<UInt8> = lockName(of: key, suffixes: suffixes)
             let holder: Holder = Holder(
                 lock: fnv1a(name), proof: lease.isPrivate ? "" : lease.id, milliseconds: lease.delay)
-            body(holder, hasOnlyLocks || name.count < key.count)
+            let isContender: Bool = name.count < key.count
+            body(holder, hasOnlyLocks || isContender, isSession || isContender ? nil : key)
             return true
         }
     }
@@ -120,6 +129,13 @@ package struct LockDelay: FieldCodable, Equatable {
     }
 
     var longest: Int64 { max(milliseconds, holders.longest, keys.longest) }
+
+    /// The delays that begin when a restored state starts this one.
+    package func summary(in state: Keyspace) -> LockDelaySummary {
+        LockDelaySummary(
+            all: max(milliseconds, state.longestLease),
+            long: max(holders.longest, keys.longest, state.lockDelays.longMilliseconds))
+    }
 
     package mutating func formUnion(_ other: LockDelay) {
         milliseconds = max(milliseconds, other.milliseconds)
@@ -144,40 +160,6 @@ package struct LockDelay: FieldCodable, Equatable {
         try f.hidden(&milliseconds)
         try f.hidden(&holders)
         try f.hidden(&keys)
-    }
-}
-
-/// Why a lock can't be acquired yet after a restore.
-public struct RestoreDelay: FieldCodable, Equatable, Sendable {
-    package enum Scope: UInt8, StringEnumValue {
-        case allLocks = 1
-        case thisLock
-        case omittedLocks
-    }
-
-    package var scope: Scope = .allLocks
-    /// The remaining time, as last recorded by a leader.
-    package var milliseconds: Int64 = 0
-    package var shard: UInt64?
-    package init() {}
-
-    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-        try f.hidden(&scope)
-        try f.hidden(&milliseconds)
-        try f.hidden(&shard)
-    }
-
-    /// `remedy` ends the delay of this lock alone.
-    package func explanation(remedy: String? = nil) -> String {
-        let seconds: Int64 = (milliseconds + 999) / 1_000
-        let reason: String =
-            "after a restore or a deletion of the namespace, an earlier client may rely on this lock "
-            + "for up to \(seconds) s"
-        guard scope != .allLocks else { return reason }
-        let store: String = shard.map { "shard \($0) (/ns/NAME.\($0)/locks/…)" } ?? "this namespace"
-        let step: String =
-            (scope == .thisLock ? remedy : nil) ?? "DELETE /locks/\(LockDelay.longLocks.name) in \(store)"
-        return "\(reason); once the earlier holders have stopped, \(step) ends this delay"
     }
 }
 
@@ -225,6 +207,10 @@ private func lockName(of key: [UInt8], suffixes: [[UInt8]]) -> ArraySlice<UInt8>
     key.dropLast(suffixes.first { key.suffix($0.count) == $0[...] }?.count ?? 0)
 }
 
+func isContender(_ key: [UInt8], ofLease lease: String) -> Bool {
+    lockName(of: key, suffixes: contenderSuffixes(ofLease: lease)).count < key.count
+}
+
 extension LockID {
     fileprivate var delayHash: UInt64 { fnv1a(row.bytes) }
 }
@@ -236,7 +222,7 @@ extension RowKey {
 
 extension Lease {
     /// For how long a client may rely on the lease after its last renewal.
-    fileprivate var delay: Int64 { timer == Self.noTimer ? LockDelay.unlimitedSession : settings.timeToLive }
+    var delay: Int64 { timer == Self.noTimer ? LockDelay.unlimitedSession : settings.timeToLive }
 }
 
 extension Keyspace {
@@ -244,10 +230,6 @@ extension Keyspace {
 
     /// It never decreases, because a backup may have been taken between two uses of a lock.
     fileprivate var longestLease: Int64 { coordination.value(RowKey(.longestLease)) ?? 0 }
-
-    fileprivate func longestLongLease(of kind: HolderKind) -> Int64 {
-        coordination.value(kind.longestLeaseRow) ?? 0
-    }
 
     /// Records the time to live of a lease under which a lock can be held, or that is a key's own.
     mutating func recordLockLease(milliseconds: Int64, ofKey isKey: Bool = false) {
@@ -333,6 +315,14 @@ extension Keyspace {
 
     var hasRestoreDelay: Bool { mayHavePredecessor && coordination.first(RowKey(.restoreDelay)) != nil }
 
+    /// The delays that are running.
+    package var lockDelays: LockDelaySummary {
+        let rows: [RowKey] = hasRestoreDelay ? coordination.keys(RowKey(.restoreDelay)) : []
+        return LockDelaySummary(
+            all: remainingDelay(in: Self.allLocks) - LockDelay.margin,
+            long: (rows.map(remainingDelay).max() ?? 0) - LockDelay.margin)
+    }
+
     func restoreDelay(of lock: LockID) -> RestoreDelay? {
         hasRestoreDelay ? restoreDelay(ofHash: lock.delayHash, among: [.holders]) : nil
     }
@@ -343,11 +333,26 @@ extension Keyspace {
         return restoreDelay(ofHash: fnv1a(name), among: HolderKind.allCases)
     }
 
+    /// An update sees the key's holder, unless the key is known to have passed to another lease.
+    private func restoreDelay(ofLongLivedKey key: [UInt8], isLeaseExplicit: Bool) -> RestoreDelay? {
+        guard hasRestoreDelay else { return nil }
+        guard isLeaseExplicit, let held = longLease(ofKey: key) else {
+            return restoreDelay(ofHash: fnv1a(key), among: HolderKind.allCases) { $0 != Self.allLocks }
+        }
+        guard predatesRestore(lease: held.id) else { return nil }
+        return restoreDelay(ofHash: fnv1a(key), among: [.holders]) {
+            $0 != Self.allLocks && $0.lastName != held.id
+        }
+    }
+
     /// Returns the longest of the delays that apply.
-    private func restoreDelay(ofHash hash: UInt64, among kinds: [HolderKind]) -> RestoreDelay? {
+    private func restoreDelay(
+        ofHash hash: UInt64, among kinds: [HolderKind], where applies: (RowKey) -> Bool = { _ in true }
+    ) -> RestoreDelay? {
         var rows: [(row: RowKey, scope: RestoreDelay.Scope)] =
             coordination.contains(Self.allLocks) ? [(Self.allLocks, .allLocks)] : []
         rows += delayRows(ofHash: hash).map { ($0, .thisLock) }
+        rows.removeAll { !applies($0.row) }
         for kind in kinds
         where coordination.value(kind.filterRow, as: BloomFilter.self)?.contains(hash) == true {
             rows.append((kind.delayRow, .omittedLocks))
@@ -438,10 +443,16 @@ extension Keyspace {
     {
         guard mayHavePredecessor, lease != .current else { return }
         let id: String = if case .existing(let id) = lease { id } else { "" }
-        if predatesRestore(lease: id) { throw .coordination(.leaseNotFound(id)) }
-        if let delay = restoreDelay(ofKey: key(), lease: id) {
-            throw .coordination(.lock(.delayedKey(key(), delay)))
+        let key: [UInt8] = key()
+        let delay: RestoreDelay?
+        if isLongLived(key, under: lease) {
+            // Kubernetes attaches new Events to one lease for a minute, and never renews it.
+            delay = restoreDelay(ofLongLivedKey: key, isLeaseExplicit: !id.isEmpty)
+        } else {
+            if predatesRestore(lease: id) { throw .coordination(.leaseNotFound(id)) }
+            delay = restoreDelay(ofKey: key, lease: id)
         }
+        if let delay { throw .coordination(.lock(.delayedKey(key, delay))) }
     }
 
     func checkLockDelay(of transaction: RangeTransaction) throws(Rejection) {
@@ -455,7 +466,7 @@ extension Keyspace {
 }
 
 extension RangeTransaction {
-    fileprivate var isConditional: Bool {
+    var isConditional: Bool {
         var isConditional: Bool = !comparisons.isEmpty
         forEachStep { step in
             if case .transaction(let nested) = step, !nested.comparisons.isEmpty { isConditional = true }

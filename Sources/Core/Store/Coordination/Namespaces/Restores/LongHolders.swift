@@ -52,6 +52,17 @@ struct LongHolders: FieldCodable, Equatable {
         omittedMilliseconds = max(omittedMilliseconds, last.milliseconds)
     }
 
+    /// With `isExact`, the omitted holders delay no other lock.
+    mutating func insert(contentsOf holders: [Holder], isExact: Bool) {
+        let sorted: [Holder] = holders.sorted { $0.priority > $1.priority }
+        for holder in sorted.prefix(Self.maxListed) { insert(holder) }
+        let rest: ArraySlice<Holder> = sorted.dropFirst(Self.maxListed)
+        guard let longest = rest.map(\.milliseconds).max() else { return }
+        omittedMilliseconds = max(omittedMilliseconds, longest)
+        if isExact { return omitted.insertExactly(rest.map(\.lock)) }
+        for holder in rest { omitted.insert(holder.lock) }
+    }
+
     mutating func omit(_ locks: BloomFilter, milliseconds: Int64) {
         guard milliseconds > 0 else { return }
         omitted.formUnion(locks)

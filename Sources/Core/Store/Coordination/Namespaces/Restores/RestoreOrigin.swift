@@ -23,8 +23,17 @@ extension Keyspace {
     /// The histories that this one was restored from, the parent first. Restores below level 5 record none.
     package var ancestors: [HistoryID] { restoreOrigin?.ancestors ?? [] }
 
+    /// Returns the time of an ancestor's last change that this history has; nil if it was not recorded.
+    package func forkTime(from ancestor: HistoryID) -> WallTime? {
+        coordination.value(Self.forkRow(of: ancestor))
+    }
+
+    private static func forkRow(of ancestor: HistoryID) -> RowKey { RowKey(.restoreOrigin, "\(ancestor)") }
+
     mutating func recordRestoreOrigin() {
         let all: [HistoryID] = (history.id.map { [$0] } ?? []) + ancestors
+        if rules.recordsForks, let id = history.id { coordination.set(Self.forkRow(of: id), lastTime) }
+        for id in all.dropFirst(RestoreOrigin.maxAncestors) { coordination.remove(Self.forkRow(of: id)) }
         coordination.set(
             RowKey(.restoreOrigin),
             RestoreOrigin(ancestors: Array(all.prefix(RestoreOrigin.maxAncestors)), revision: revision))
