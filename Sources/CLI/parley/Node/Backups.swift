@@ -174,10 +174,15 @@ struct BackupReadOptions: ParsableArguments {
             valueName: "id"))
     var histories: [String] = []
 
-    func historyIDs(in source: String?) throws(CommandFailure) -> [HistoryID] {
+    func historyIDs() throws(CommandFailure) -> [HistoryID] {
         let ids: [HistoryID] = try histories.map { text throws(CommandFailure) in
             try HistoryID(argument: text, of: "--history")
         }
+        return ids
+    }
+
+    func historyIDs(in source: String?) throws(CommandFailure) -> [HistoryID] {
+        let ids: [HistoryID] = try historyIDs()
         guard ids.isEmpty || source.map(BackupRepository.isLocation) == true else {
             throw .usage("--history needs \(source == nil ? "--from with " : "")a directory or a bucket")
         }
