@@ -192,6 +192,8 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (lagging(by: minute * 3, uptime: day), []),
         (lagging(by: minute * 5, uptime: day), [.backupOverdue]),
         (lagging(by: day, uptime: minute), []),
+        (BackupSettingStats(difference: "has other recipients"), [.backupSettingDiffers]),
+        (BackupSettingStats(unreported: ["app"]), [.backupOverdue]),
         (SharedLocationStats(destination: "/b", histories: []), []),
         (SharedLocationStats(destination: "/b", histories: ["5f"]), [.backupLocationShared]),
         (placement { _ in }, []),

@@ -80,6 +80,7 @@ BAD = {
     "NoBackup": {"parley_backup_age_seconds": f"9000{ALL}", "parley_backup_interval_seconds": f"600{ALL}"},
     "AuditRecordsLost": {"parley_audit_lost_total": f"0+1{ALL}"},
     "BackupLag": {"parley_backup_lag_seconds": f"0+60{ALL}", "parley_backup_incremental_interval_seconds": f"60{ALL}"},
+    "StandbyBehind": {"parley_standby_lag_seconds": f"0+60{ALL}"},
     "CertificateEnds": {r'parley_tls_expiry_timestamp_seconds.*kind="authority"': f"900000{ALL}"},
     "TLSReloadFailed": {"parley_tls_reload_failed": f"1{ALL}"},
     "ClockWrong": {"parley_clock_wrong": f"1{ALL}"},

@@ -137,7 +137,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Text", "Store",
                 "TLS",
                 "WAL",
-            ], ["Glibc"]
+            ], ["Glibc", "Synchronization"]
         ),
         "Migration": (["BackupStorage", "Platform", "Primitives", "Store"], []),
     ],
@@ -274,7 +274,9 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
 /// The only files of a target that may import a given module.
 private let onlyIn: [String: [String: Set<String>]] = [
     // File system access, state that another thread reads, and probes. Peer traffic uses PeerTransport.
-    "NodeSettings": ["Glibc": ["ClusterKeys.swift"]],
+    "NodeSettings": [
+        "Glibc": ["ClusterKeys.swift"], "Synchronization": ["NodeBackups.swift", "StandbySettings.swift"],
+    ],
     "NodeStorage": ["Glibc": ["BackupInput.swift", "ExistingBackups.swift"]],
     "PeerAuthentication": [
         "Glibc": ["SecretReloader.swift"], "Synchronization": ["PeerKeyring.swift", "SecretReloader.swift"],
@@ -308,12 +310,16 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "APIPorts": ["Synchronization": ["EtcdLogins.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [
-        "Glibc": ["BackupDirectory.swift", "BackupFileSource.swift", "S3Credentials.swift"],
+        "Glibc": [
+            "BackupDirectory.swift", "BackupFileSource.swift", "LocationIdentity.swift",
+            "S3Credentials.swift",
+        ],
         "Curl": [
             "S3Client.swift", "S3Response.swift", "S3Role.swift", "S3Signer.swift", "S3Transport.swift",
         ],
         "Synchronization": [
-            "BackupDirectory.swift", "BackupMarker.swift", "ManifestWriter.swift", "S3Bucket.swift",
+            "BackupDirectory.swift", "BackupMarker.swift", "LocationIdentity.swift", "ManifestWriter.swift",
+            "S3Bucket.swift",
             "S3Role.swift", "S3Transport.swift",
         ],
     ],

@@ -5,7 +5,10 @@ package struct BackupSettingStats: DiagnosticCheck {
     /// The stores of which no running node has a replica, so that none reports their lag.
     package var unreported: [String] = []
 
-    package init() {}
+    package init(difference: String? = nil, unreported: [String] = []) {
+        self.difference = difference
+        self.unreported = unreported
+    }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {
         let differing: Finding? = difference.map {

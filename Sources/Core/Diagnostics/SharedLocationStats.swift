@@ -1,4 +1,4 @@
-/// The backups of other clusters in the location of one that was not restored from them.
+/// The backups of other clusters, such as a rehearsal or a clone, in a cluster's location.
 package struct SharedLocationStats: DiagnosticCheck {
     private let destination: String
     private let histories: [String]
@@ -9,8 +9,8 @@ package struct SharedLocationStats: DiagnosticCheck {
     }
 
     package var detail: String {
-        "\(destination) has the backups of another history (\(formatList(histories))), from which "
-            + "this cluster was not restored"
+        "\(destination) has the backups of another history (\(formatList(histories))), which "
+            + "this cluster does not continue"
     }
 
     package func findings(by _: ReportingNode) -> [Finding] {

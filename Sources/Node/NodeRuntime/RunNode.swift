@@ -14,6 +14,7 @@ import PeerTransport
 import Platform
 import Primitives
 import ReplicaRuntime
+import Replication
 import RootRuntime
 import TLS
 import WAL

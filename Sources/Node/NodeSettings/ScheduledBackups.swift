@@ -1,7 +1,6 @@
 // Backups that a node writes on a schedule, preferably to another machine.
 package import BackupStorage
 package import Cryptography
-import FoundationEssentials
 public import Primitives
 package import Store
 
@@ -22,8 +21,8 @@ public struct ScheduledBackups: Sendable {
     /// Shared by the settings of all of a node's replicas.
     package let claims: BackupClaims = BackupClaims()
     package let identity: LocationIdentity
-    /// The whole location, with an absolute path.
-    private let location: String
+    /// The whole location, as other nodes find it.
+    package var location: String
 
     /// Creates the settings for backups to a directory, which is created if it is missing, or to a bucket
     /// URL, for which the `AWS_…` variables are read.
@@ -45,10 +44,7 @@ public struct ScheduledBackups: Sendable {
             throw .usage("--backup-to: \(error)")
         }
         identity = LocationIdentity(of: target)
-        let absolute: String =
-            target.isBucket || destination.hasPrefix("/")
-            ? destination : "\(FileManager.default.currentDirectoryPath)/\(destination)"
-        location = absolute.count > 1 && absolute.hasSuffix("/") ? String(absolute.dropLast()) : absolute
+        location = destination
     }
 
     /// Adopts the cluster's setting. If this node can't use it, each backup fails with the cause.
@@ -67,7 +63,7 @@ public struct ScheduledBackups: Sendable {
     /// The form in which the cluster replicates these settings.
     package var setting: BackupSetting {
         var setting: BackupSetting = BackupSetting()
-        setting.destination = location
+        setting.destination = location.count > 1 && location.hasSuffix("/") ? String(location.dropLast()) : location
         setting.intervalMilliseconds = interval.milliseconds
         setting.incrementalMilliseconds = incrementalInterval.milliseconds
         setting.count = retention.count
@@ -84,6 +80,8 @@ public struct ScheduledBackups: Sendable {
 
     /// The directory or URL, as the operator gave it.
     package var destination: String { target.text }
+
+    package var isInBucket: Bool { target.isBucket }
 
     package func open() throws -> any BackupDestination {
         try identity.confirm()

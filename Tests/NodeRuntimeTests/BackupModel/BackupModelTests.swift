@@ -30,6 +30,16 @@ private let seeds: ClosedRange<UInt64> = {
         try checker.checkVerification()
         #expect(checker.restores > 3)
     }
+
+    @Test(arguments: seeds)
+    func `through rollbacks, clones and promotions, what looks saved is restored`(seed: UInt64) throws {
+        let site = try FailoverSite(seed: seed)
+        for _ in 0..<30 {
+            try site.step()
+            try site.check()
+        }
+        #expect(site.restores > 3)
+    }
 }
 
 private final class LocationChecker {
@@ -63,11 +73,7 @@ private final class LocationChecker {
         }
         return Result { () throws(BackupReadError) in
             try repository.plan(namespace: name, at: time).stores.map { store throws(BackupReadError) in
-                var keys: ModelStore.Keys = [:]
-                _ = try repository.load(store, at: time) { _ in true }.keyspace.forEach(in: .all) { row in
-                    keys[row.key[0]] = row.value[0]
-                    return true
-                }
+                let keys = ModelStore.keys(of: try repository.load(store, at: time) { _ in true }.keyspace)
                 restores += 1
                 return keys
             }

@@ -45,7 +45,11 @@ final class ModelStore {
     typealias Keys = [UInt8: UInt8]
 
     let name: String
-    let history: HistoryID
+    var history: HistoryID { state.backupHistory! }
+    /// Wraps the destination, to make calls fail.
+    var wrap: (any BackupDestination) -> any BackupDestination = { $0 }
+    private(set) var lag = BackupLag(origin: .zero)
+    private var term = Term(1)
     var description = StoreDescription()
     private(set) var state: Keyspace
     private(set) var closedAt = Int64.max
@@ -63,20 +67,81 @@ final class ModelStore {
         throws
     {
         self.name = name
-        self.history = history
         self.cluster = cluster
         self.clock = clock
         directory = try TemporaryDirectory()
         state = parent?.state ?? Keyspace()
         versions = [(clock.real, parent?.keys ?? [:])]
+        term = max(term, state.appliedTerm)
         if parent != nil { state.beginNewHistory() }
         apply(.coordinate(.agree(.newest)))
         apply(.act(IdentifyHistory { $0.id = history }))
     }
 
+    /// Copies another store's disk. With a standby's state, it continues that as a new history instead.
+    init(
+        copying other: ModelStore,
+        promoting followed: (state: Keyspace, history: HistoryID, cluster: ClusterID)? = nil
+    ) throws {
+        (name, description, clock, wrap) = (other.name, other.description, other.clock, other.wrap)
+        cluster = followed?.cluster ?? other.cluster
+        directory = try TemporaryDirectory()
+        state = followed?.state ?? other.state
+        term = state.appliedTerm
+        versions = followed.map { [(other.clock.real, Self.keys(of: $0.state))] } ?? other.versions
+        log = other.log
+        guard let followed else { return }
+        state.beginNewHistory()
+        apply(.act(IdentifyHistory { $0.id = followed.history }))
+    }
+
+    static func keys(of state: Keyspace) -> Keys {
+        var keys: Keys = [:]
+        _ = state.forEach(in: .all) { row in
+            keys[row.key[0]] = row.value[0]
+            return true
+        }
+        return keys
+    }
+
+    /// The keys at a moment and after it.
+    func keys(since moment: Int64) -> [Keys] {
+        [keys(at: moment)].compactMap(\.self) + versions.filter { $0.since > moment }.map(\.keys)
+    }
+
+    /// Begins a term, as every start does.
+    func elect() {
+        term = Term(term.rawValue + 1)
+        append(Entry(index: state.appliedIndex.next, term: term, kind: .noop, payload: []))
+    }
+
+    /// Returns the file for which a replica would propose a new history.
+    func foreignFile(in location: ScheduledBackups) throws -> BackupFileName? {
+        _ = try wrap(try location.open()).list()
+        return try BackupAudit(of: plan(in: location), for: owner, manifest: nil).coverage
+            .foreignFile(to: state.logChain, at: state.appliedIndex)
+    }
+
+    /// Returns whether the store has accepted the reason.
+    func branch(to id: HistoryID, because file: BackupFileName?, generation: UInt64) -> Bool {
+        var action = BranchBackups()
+        (action.from, action.to, action.generation) = (history, id, generation)
+        (action.foreignIndex, action.foreignDigest) = (LogIndex(file?.last ?? 0), file?.digest)
+        apply(.act(action))
+        guard history == id else { return false }
+        (base, manifest, lag) = (nil, ManifestWriter(), BackupLag(origin: .zero))
+        lag.recordApplied(state.appliedIndex, asOf: .zero)
+        return true
+    }
+
+    var hasBackup: Bool { base != nil }
     var keys: Keys { versions[versions.count - 1].keys }
     var createdAt: Int64 { versions[0].since }
-    var claim: BackupMarker.Claim { .init(history: history, index: state.appliedIndex, until: clock.wall) }
+    var claim: BackupMarker.Claim {
+        .init(
+            history: history, index: state.appliedIndex, until: clock.wall,
+            digest: state.logChain.digest(at: state.appliedIndex))
+    }
     private var owner: BackupOwner { BackupOwner(node: node, writer: 1, history: history) }
 
     func keys(at moment: Int64) -> Keys? {
@@ -85,10 +150,13 @@ final class ModelStore {
 
     func apply(_ operation: Store.Operation) {
         let command = Command(requestID: .none, time: clock.wall, operation: operation)
-        let entry = Entry(
-            index: state.appliedIndex.next, term: Term(1), kind: .command, payload: command.encode())
+        append(Entry(index: state.appliedIndex.next, term: term, kind: .command, payload: command.encode()))
+    }
+
+    private func append(_ entry: Entry) {
         state.replay(entry)
         log.append(entry)
+        lag.recordApplied(entry.index, asOf: .zero)
     }
 
     func put(_ key: UInt8, _ value: UInt8) {
@@ -107,7 +175,7 @@ final class ModelStore {
 
     func backUp(to location: ScheduledBackups, isFull: Bool = false, audits: Bool = false) throws {
         let plan = plan(in: location)
-        let destination = try plan.open()
+        let destination = wrap(try plan.open())
         manifest.update(
             try #require(BackupManifest(of: state, cluster: cluster, store: description, node: node)))
         try manifest.flush(to: destination)
@@ -120,9 +188,10 @@ final class ModelStore {
                     entries: Array(log[1...])),
                 name: owner.name(
                     .changes(first: log[1].index.rawValue, last: state.appliedIndex.rawValue),
-                    at: clock.wall),
+                    at: clock.wall, in: state.logChain),
                 plan: plan, reserve: 0, reports: try Mailbox(capacity: 1), manifest: manifest
             ).write(to: destination)
+            lag.recordIncremental(after: log[0].index, upTo: state.appliedIndex)
         }
         log.removeFirst(log.count - 1)
         let audit = audits ? try BackupAudit(of: plan, for: owner, manifest: manifest) : nil
@@ -155,8 +224,8 @@ final class ModelStore {
 
     private func writeFull(_ plan: ScheduledBackups) throws {
         let checkpoints = CheckpointStore(disk: PosixDisk(), directory: directory.path)
-        let position = LogPosition(index: state.appliedIndex, term: Term(1))
-        if base?.position != position {
+        let position = LogPosition(index: state.appliedIndex, term: state.appliedTerm)
+        if try !checkpoints.list().contains(where: { $0.position == position }) {
             var writer = Store.CheckpointWriter(state, cluster: cluster)
             var file = try checkpoints.write(position, from: .own)
             while let chunk = writer.next() { try file.append(chunk) }
@@ -164,13 +233,15 @@ final class ModelStore {
         }
         let job = BackupJob(
             position: position, plan: plan, owner: owner, directory: directory.path, members: [node],
-            time: clock.wall, changesSince: clock.wall, manifest: manifest)
+            time: clock.wall, changesSince: clock.wall, manifest: manifest, chain: state.logChain,
+            applied: state.appliedIndex)
         let copy = BackupCopy(
             source: try checkpoints.read(position), job: job, reports: try Mailbox(capacity: 4),
             pacer: BulkPacer())
-        var transfer = try copy.begin(in: plan.open())
+        var transfer = try copy.begin(in: wrap(plan.open()))
         while try transfer.upload?.advance(from: copy.source) != nil {}
         _ = copy.finish(transfer)
         base = transfer.base.id
+        lag.recordRestorable(position.index)
     }
 }

@@ -292,6 +292,7 @@ extension Serve {
             }
         }
         settings.recipients = recipients
+        if !settings.isInBucket { settings.location = absolutePath(destination) }
         settings.incrementalInterval = try span(
             environment, backups.backupIncrementalEvery, "--backup-incremental-every",
             settings.incrementalInterval)

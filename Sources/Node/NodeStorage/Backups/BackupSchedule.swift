@@ -124,6 +124,12 @@ package struct BackupMetrics {
         lag = metrics.gauge(
             "parley_backup_lag_seconds",
             help: "Age of the oldest applied write that the backups lack; 0 if they have all, or are off.")
+        _ = Self.standbyLag(in: &metrics)
+    }
+
+    static func standbyLag(in metrics: inout Metrics) -> Metrics.Gauge {
+        metrics.gauge(
+            "parley_standby_lag_seconds", help: "Time since which a standby may lack writes; 0 on other nodes.")
     }
 
     package func set(

@@ -69,7 +69,8 @@ extension BackupRepository {
 private struct HistoryVerifier {
     var result: VerifiedHistory
     let location: BackupFiles
-    /// The files of a history that has ended that are encrypted for another key, or are not delivered.
+    /// The files of a history that has ended that are encrypted for another key, are not delivered, or are of
+    /// the second log that has ended it.
     var unverified: [BackupReadError] = []
 
     /// Adds one warning for all files that could not be verified, since a whole history may be archived.
@@ -111,6 +112,12 @@ private struct HistoryVerifier {
             }
         }
         if loaded == 0, result.problems.isEmpty, unverified.isEmpty { recordMissing("it has no full backup") }
+        guard result.store.state == .current, result.problems.isEmpty else { return }
+        // Backups are not valid if a restore would refuse them.
+        do throws(BackupReadError) { _ = try StoreSelection(history, at: .latest, in: location) } catch {
+            guard error.kind != .unavailable else { throw error }
+            if error.kind != .notFound { record(error) }
+        }
     }
 
     private mutating func compare(
@@ -153,7 +160,8 @@ private struct HistoryVerifier {
     }
 
     private mutating func record(_ error: BackupReadError) {
-        if result.store.state != .current, [.encrypted, .unreadable].contains(error.kind) {
+        if result.store.state != .current, [.encrypted, .unreadable].contains(error.kind) || error.isConflict
+        {
             unverified.append(error)
         } else {
             record(error.message)

@@ -195,8 +195,7 @@ struct LogReplay {
         }
         let file: StoredFile? = files.first { isForeign($0.name.digest, LogIndex($0.name.last)) }
         guard file != nil || claims.contains(where: { isForeign($0.digest, $0.index) }) else { return }
-        throw BackupReadError(
-            .foreign,
+        throw .conflict(
             "\(file?.path ?? "a marker") is of another log than the other files of its history, as after a "
                 + "rollback or a copy of the disks: restore a time before that, or a later history")
     }
@@ -247,7 +246,6 @@ struct LogReplay {
     }
 
     private func contradiction(_ file: StoredFile) -> BackupReadError {
-        BackupReadError(
-            .foreign, "\(file.path) contradicts the files before it: they are of different histories")
+        .conflict("\(file.path) contradicts the files before it: they are of different histories")
     }
 }

@@ -23,6 +23,8 @@ package struct BackupReadError: Error, Sendable, Equatable, CustomStringConverti
     package let message: String
     /// Whether the time is after the last file, so that a running cluster may still back it up.
     let isAfterEnd: Bool
+    /// Whether two logs have written files of one history.
+    var isConflict: Bool = false
 
     package init(_ kind: Kind, _ message: String, isAfterEnd: Bool = false) {
         self.kind = kind
@@ -34,6 +36,12 @@ package struct BackupReadError: Error, Sendable, Equatable, CustomStringConverti
         self =
             error as? BackupReadError
             ?? BackupReadError(.unavailable, (error as? StartError)?.message ?? "\(error)")
+    }
+
+    static func conflict(_ message: String) -> BackupReadError {
+        var error: BackupReadError = BackupReadError(.foreign, message)
+        error.isConflict = true
+        return error
     }
 
     package var description: String { message }

@@ -71,12 +71,9 @@ package final class Standby: Sendable {
 
     // MARK: Monitoring
 
-    /// What the node is doing, for clients and probes.
+    /// Why the node rejects clients.
     package var summary: String {
-        let (status, failure) = state.withLock { ($0.status, $0.failure) }
-        let problem: String? = failure ?? status.problems.first.map { "\($0.name): \($0.message)" }
-        return "\(configuration.name) is a standby, and serves no clients until parley promote"
-            + (status.isLoaded || problem != nil ? "" : "; it is loading the backups")
+        "\(configuration.name) is a standby, and serves no clients until parley promote"
     }
 
     /// Whether a promotion would find the node ready.
@@ -87,8 +84,7 @@ package final class Standby: Sendable {
     package var metrics: [UInt8] {
         let until: WallTime = state.withLock { $0.status.isLoaded ? $0.status.completeUntil : startedAt }
         var metrics: Metrics = Metrics()
-        let lag: Metrics.Gauge = metrics.gauge(
-            "parley_standby_lag_seconds", help: "Time since which this standby may lack writes.")
+        let lag: Metrics.Gauge = BackupMetrics.standbyLag(in: &metrics)
         let ready: Metrics.Gauge = metrics.gauge(
             "parley_standby_ready", help: "1 if this standby has loaded its stores, and can read their files."
         )

@@ -349,6 +349,14 @@ groups:
           summary: "The backups of {{ $labels.instance }} lack the writes of the last {{ $value | humanizeDuration }}."
           impact: None. If all nodes are lost, so are these writes.
           action: Run parley doctor, which names the destination. Check that it is reachable and fast enough.
+      - alert: ParleyStandbyBehind
+        expr: parley_standby_lag_seconds > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby {{ $labels.instance }} does not follow its cluster."
+          impact: None. A promotion would fail, or lack recent writes.
+          action: Read the standby's log. Check that the cluster writes backups, and that the standby can read them.
       - alert: ParleyNamespaceBackupFailed
         expr: parley_namespace_backups_failed > 0
         for: 10m
