@@ -45,7 +45,7 @@ same "and so does everything below the prefix" "$staging" "$(get "$store/_keys" 
 
 get -X PUT "$store/_credentials" -d "NEXT other-secret token/1=="
 check "expired credentials are a failure" within 10 metric_is failed 1
-check "that names the request" logged "no backup in s3://bucket/a/: 403 SignatureDoesNotMatch Refused (ListObjectsV2)"
+check "that names the request" within 10 logged "no backup in s3://bucket/a/: 403 SignatureDoesNotMatch Refused (ListObjectsV2)"
 credentials NEXT other-secret token/1==
 check "rotated ones are read from the file" backs_up a
 

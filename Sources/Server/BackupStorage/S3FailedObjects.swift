@@ -11,7 +11,7 @@ struct S3FailedObjects {
 
     private static let maxCount: Int = 1_024
     private static let lifetime: Instant.TimeAmount = .seconds(60)
-    /// The bucket counts as unavailable once this many objects have failed, over this long, and none was read.
+    /// The bucket counts as unavailable once this many objects have failed over this long, and none was read.
     private static let outageCount: Int = 4
     private static let outageTime: Instant.TimeAmount = .seconds(20)
 
