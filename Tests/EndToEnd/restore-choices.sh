@@ -68,9 +68,9 @@ echo long-enough-password >"$WORK/password"
 options=(--backup-to "$backups" --backup-incremental-every 1s --root-password-file "$WORK/password")
 start 1 "${options[@]}"
 wait_ready
-PARLEY_AUTH_TOKEN=$(parley login root <"$WORK/password")
-PARLEY_AUTH_TOKEN=$(parley token create --user root)
+PARLEY_AUTH_TOKEN=$("$PARLEY_BIN" login root --endpoints "$(url 1)" <"$WORK/password")
 export PARLEY_AUTH_TOKEN
+PARLEY_AUTH_TOKEN=$(parley token create --user root)
 printf 'header = "Authorization: Bearer %s"\n' "$PARLEY_AUTH_TOKEN" >"$WORK/.curlrc"
 export CURL_HOME=$WORK
 up() { start 1 "${options[@]}"; wait_ready; }

@@ -72,9 +72,9 @@ import Testing
     {
         try backUp(group: 2, hasServed: true, isClosed: true)
         #expect(try plannedHistories() == [HistoryID(2)])
-        try backUp(group: 3, hasServed: false, isClosed: false)
+        try backUp(group: 3, hasServed: false, isClosed: false, parent: 2)
         #expect(try plannedHistories() == nil)
-        try backUp(group: 3, hasServed: true, isClosed: true)
+        try backUp(group: 3, hasServed: true, isClosed: true, parent: 2)
         #expect(try plannedHistories() == [HistoryID(3)])
     }
 }

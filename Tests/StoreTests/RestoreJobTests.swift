@@ -93,7 +93,7 @@ import Testing
         // The second restore replaces groups that have never started, and do not report.
         for _ in 0..<2 {
             #expect(try test.inheritLocks() == nil)
-            #expect(try test.job().warnings.isEmpty)
+            #expect(try test.job().warnings.map { $0.contains("are delayed") } == [true])
             let expected = RestoredGroup { $0.lockDelay = delay }
             #expect(test.keyspace.namespaces().map(\.restored) == [expected, expected])
             #expect(test.keyspace.deletedLocks().isEmpty && test.keyspace.coordination.timerCount == 0)

@@ -4,12 +4,16 @@ package struct LockDelayStats: DiagnosticCheck {
 
     package init(delays: String) { self.delays = delays }
 
-    package func findings(by _: ReportingNode) -> [Finding] {
+    static func command(at store: String) -> String {
+        "curl -X DELETE \(store)/locks/restore-delay  # once the earlier holders have stopped"
+    }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
         [
             Finding(
                 .locksDelayed, .notice, "After a restore or a deletion, \(delays).",
                 effect: "Requests for these locks wait or fail, because earlier clients may still hold them.",
-                next: "curl -X DELETE URL/locks/restore-delay  # in each store, once those have stopped")
+                next: Self.command(at: reporter.url))
         ]
     }
 }

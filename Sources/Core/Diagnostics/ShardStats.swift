@@ -27,6 +27,17 @@ package struct ShardStats: DiagnosticCheck {
     }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {
+        if example.code == Finding.Code.locksDelayed.rawValue {
+            // It names no resource, and the operator needs its times.
+            return [
+                Finding(
+                    .locksDelayed, example.severity, "In \(formatShortList(shards)): \(example.detail)",
+                    on: [reporter.node],
+                    [Evidence("namespace", shards[0]), Evidence("groups", shards.count)],
+                    effect: example.effect,
+                    next: LockDelayStats.command(at: "\(reporter.url)/ns/\(shards[0])"))
+            ]
+        }
         guard let code = Finding.Code(rawValue: example.code), let text = Self.descriptions[code] else {
             return []
         }

@@ -36,8 +36,9 @@ struct NamespaceSearch {
         guard let chosen = histories.first(where: { $0.id == plan.stores.first?.history }),
             !index.choice.required.contains(chosen.id), let created = origin(of: chosen.id, among: histories)
         else { return nil }
+        let clusters: [HistoryID] = [created.clusterHistory] + (created.lineage?.ancestors ?? [])
         let earlier: [BackupHistory] = histories.filter {
-            $0.clusterHistory == created.clusterHistory && $0.hasServed && created.replaces($0)
+            clusters.contains($0.clusterHistory) && $0.hasServed && created.replaces($0)
         }
         guard let lastEnd = earlier.map(\.end).max() else { return nil }
         // The manifests of 0.5.0 have no time of creation.

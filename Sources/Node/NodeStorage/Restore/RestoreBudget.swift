@@ -16,6 +16,8 @@ struct RestoreBudget {
     /// What the nodes of the old cluster have reported, by name.
     private let reports: [String: NodeReport]
     private let rootBytes: Int
+    /// Whether the old cluster still waited for hosts.
+    private let lackedHosts: Bool
     private(set) var sizes: [GroupID: Int] = [:]
 
     init(root: Keyspace, local: MemoryBudget, sharedLimit: Int?) {
@@ -25,6 +27,9 @@ struct RestoreBudget {
             first, _ in first
         }
         rootBytes = Self.baseBytes + root.stateBytes
+        let deferred: [Namespace] = root.namespaces().filter(\.isDeferred)
+        lackedHosts = !deferred.isEmpty
+        for entry in deferred { sizes[entry.group] = entry.restored.deferredBytes }
         for replica in reports.values.flatMap(\.replicas) { raiseSize(of: replica.group, to: replica.bytes) }
     }
 
@@ -39,7 +44,8 @@ struct RestoreBudget {
             let report: NodeReport = reports[member.name] ?? NodeReport()
             let oldLimit: Int? = report.memoryLimit > 0 ? report.memoryLimit : smallest
             guard let limit = sharedLimit ?? oldLimit,
-                reports.count > members.count || reports.values.contains(where: { $0.memoryLimit > limit })
+                lackedHosts || reports.count > members.count
+                    || reports.values.contains(where: { $0.memoryLimit > limit })
             else {
                 // The sizes are estimates, and the data did fit on as many such nodes.
                 return SitePlacer.Node(member, zone: report.zone, maxBytes: .max, preferredBytes: .max)
