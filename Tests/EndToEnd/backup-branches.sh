@@ -35,7 +35,7 @@ check "a restart begins no history" no_match "new history" "$WORK/n1.log"
 rm -r "$WORK/n1"
 mv "$WORK/snapshot" "$WORK/n1"
 serve 1 n1 "${BACKUPS[@]}"
-curl -sN -m 20 "$(url 1)/watch/last" >"$WORK/watch" &
+curl -sN -m 20 "$(url 1)/watch?key=last&from=2" >"$WORK/watch" &
 watcher=$!
 check "a rollback does" within 20 branches 1 1
 wait "$watcher" || true

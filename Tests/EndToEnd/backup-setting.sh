@@ -41,7 +41,8 @@ check "no node creates the directory" test ! -e "$WORK/mnt/b"
 mv "$WORK/volume" "$WORK/mnt/b"
 check "the backups resume when it is back" within 20 holds while-missing mnt/b/ns-app
 check "and the lag ends" within 20 metric_is 1 lag_seconds 0
-rm -r "${WORK:?}"/mnt/b/*
+mkdir "$WORK/deleted"
+find "$WORK/mnt/b" -mindepth 1 -maxdepth 1 ! -name '*.part' -exec mv -t "$WORK/deleted" {} +
 check "an emptied directory is filled again" within 30 holds while-missing mnt/b/ns-app
 
 end KILL 2

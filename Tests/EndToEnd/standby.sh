@@ -53,7 +53,7 @@ check "one command promotes the standby" says "second is serving" parley promote
 same "it has the keys from before its start" 20 "$(count 4 early)"
 same "and those that it has followed" 20 "$(count 5 late)"
 same "and a later namespace" v "$(get "$(url 6)/ns/later/kv/a")"
-same "a watch starts over" 410 "$(status "$(url 4)/watch/config?from=$revision")"
+same "a watch starts over" 410 "$(status "$(url 4)/watch?key=config&from=$revision")"
 same "the old holder's lock is not granted" 409 "$(status -X POST "$(url 4)/locks/deploy/acquire?ttl=5s")"
 check "revisions continue above the old ones" json_holds ".revision > $revision and $token > 0" < <(get -X PUT "$(url 4)/kv/config" -d new)
 fill 4 second 20

@@ -10,6 +10,8 @@ import Testing
         #expect(try new.restored().agreedLevel == .newest)
         new.apply(.coordinate(.agree(.newest)))
         raised.apply(.coordinate(.agree(.newest)))
+        // The log's chain begins after the entry that raises the level.
+        new.coordination.remove(RowKey(.logChain))
         #expect(new.digest == raised.digest)
     }
 

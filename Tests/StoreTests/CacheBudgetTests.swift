@@ -191,6 +191,7 @@ extension TimedStore {
         #expect(store.keyspace.memoryUsage[.queues] > 20_000)
         store.apply(.act(DeleteQueue { $0.queue = "q" }))
         #expect(store.keyspace.memoryUsage[.queues] == 0)
+        store.keyspace.coordination.remove(RowKey(.logChain))
         #expect(store.keyspace.memoryUsage[.coordination] == Keyspace().memoryUsage[.coordination])
     }
 

@@ -3,7 +3,7 @@
 extension Coordination {
     /// The rows that describe the store as a whole, and outlive every resource.
     private static let permanentKinds: [RowKind] = [
-        .agreedLevel, .longestLease, .compactTime, .compactedDeletion, .deletionFloor, .tokenSeed,
+        .agreedLevel, .longestLease, .compactTime, .compactedDeletion, .deletionFloor, .tokenSeed, .logChain,
     ]
 
     private var permanentRows: (count: Int, bytes: Int) {

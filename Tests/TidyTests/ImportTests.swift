@@ -487,15 +487,3 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         }
     }
 }
-
-extension StringProtocol {
-    /// Returns the range of the first occurrence of `text`.
-    fileprivate func range(of text: String) -> Range<Index>? {
-        var start = startIndex
-        while start < endIndex {
-            if self[start...].hasPrefix(text) { return start..<index(start, offsetBy: text.count) }
-            start = index(after: start)
-        }
-        return nil
-    }
-}

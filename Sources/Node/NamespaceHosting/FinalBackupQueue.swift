@@ -133,6 +133,7 @@ package final class FinalBackupQueue: EnvironmentAccess {
             environment.now = Clock.now()
             collectResults()
         }
+        if !jobs.isEmpty, environment.isSuperseded { environment.restart = .superseded(nil) }
         for job in jobs.values { warn(job, "keep the directory, and start the node again to copy them") }
     }
 

@@ -15,6 +15,8 @@ package final class NodeWorkers {
         static let downloads: Int = 2
         static let maintenance: Int = 1
         static let uploads: Int = 4
+        /// These wait for the network, so the total counts only as many as a directory gets.
+        static let bucketUploads: Int = 12
         /// A search of the backups, a seed and an upload. They are rare, so the total does not count them.
         static let restores: Int = 3
     }
@@ -68,7 +70,9 @@ package final class NodeWorkers {
         passwords = try ThreadExecutor(named: "passwords", threads: min(Processors.spare(), hashes))
         downloads = try WorkerPool(named: "backup reads", maxThreads: Threads.downloads, priority: .low)
         maintenance = try WorkerPool(named: "maintenance", maxThreads: Threads.maintenance)
-        uploads = try WorkerPool(named: "backup copy", maxThreads: Threads.uploads, priority: .low)
+        let uploadThreads: Int =
+            configuration.scheduledBackups?.isInBucket == false ? Threads.uploads : Threads.bucketUploads
+        uploads = try WorkerPool(named: "backup copy", maxThreads: uploadThreads, priority: .low)
     }
 }
 

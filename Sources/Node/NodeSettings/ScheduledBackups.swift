@@ -63,7 +63,8 @@ public struct ScheduledBackups: Sendable {
     /// The form in which the cluster replicates these settings.
     package var setting: BackupSetting {
         var setting: BackupSetting = BackupSetting()
-        setting.destination = location.count > 1 && location.hasSuffix("/") ? String(location.dropLast()) : location
+        setting.destination =
+            location.count > 1 && location.hasSuffix("/") ? String(location.dropLast()) : location
         setting.intervalMilliseconds = interval.milliseconds
         setting.incrementalMilliseconds = incrementalInterval.milliseconds
         setting.count = retention.count

@@ -1,3 +1,4 @@
+import Platform
 import Primitives
 package import Store
 import Synchronization
@@ -9,6 +10,7 @@ package final class ManifestWriter: Sendable {
         var written: BackupManifest?
         /// The state whose locks the next flush examines, which takes too long for an event loop.
         var unexamined: Keyspace?
+        var nextExamination: Instant = .zero
         var denial: String?
         var isDenialReported: Bool = false
     }
@@ -17,6 +19,8 @@ package final class ManifestWriter: Sendable {
     private static let minSizeChange: Int = 1 << 20
     private static let sizeSteps: Int = 8
     private static let maxWrites: Int = 3
+    /// A slower examination of many leases is followed by a pause, so that it delays few uploads.
+    private static let slowExamination: Instant.TimeAmount = .milliseconds(100)
 
     private let state: Mutex<State> = Mutex(State())
 
@@ -54,9 +58,12 @@ package final class ManifestWriter: Sendable {
     }
 
     package func flush(to destination: any BackupDestination) throws {
-        if let keyspace = state.withLock({ $0.unexamined.take() }) {
+        let start: Instant = Clock.now()
+        if let keyspace = state.withLock({ $0.nextExamination <= start ? $0.unexamined.take() : nil }) {
             let delay: LockDelay = LockDelay(after: keyspace)
+            let duration: Instant.TimeAmount = Clock.now() - start
             state.withLock { state in
+                if duration > Self.slowExamination { state.nextExamination = start + duration * 10 }
                 guard let old = state.current, old.lockDelay != delay else { return }
                 state.current?.lockDelay = delay
                 // Otherwise the manifest of a replica that has stopped could count as the newest.

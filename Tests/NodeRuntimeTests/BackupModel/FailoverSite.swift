@@ -64,7 +64,8 @@ final class FailoverSite {
         random = SeededRandom(seed: seed)
         plan = try ScheduledBackups(to: directory.path, every: .seconds(240), count: 2) { _ in nil }
         store = try ModelStore(
-            Namespace.defaultName, history: HistoryID(seed), cluster: ClusterID(7), clock: clock, parent: nil)
+            Namespace.defaultName, history: HistoryID(random.next()), cluster: ClusterID(7), clock: clock,
+            parent: nil)
         store.wrap = { [unowned self] in FailingDestination($0) { self.pick(40) == 0 } }
     }
 

@@ -42,6 +42,11 @@ import Workers
         let backups = try start()
         #expect(harness.scheduler.nextDeadline <= harness.environment.startedAt + .seconds(10))
         run(after: .seconds(10))
+        // A worker lists the destination first.
+        for _ in 0..<1_000 where backups.schedule?.isAudited == false {
+            CurrentThread.sleep(for: .milliseconds(10))
+            run(after: .milliseconds(50))
+        }
         #expect(backups.schedule?.requiredIndex == harness.core.keyspace.appliedIndex)
         #expect(queue.takeAll().isEmpty && backups.schedule?.failure == nil)
         run(after: .seconds(61))

@@ -33,10 +33,11 @@ struct Promote: ParsableCommand {
         promotion.clusterName = clusterName
         promotion.history = try history.map { try HistoryID(argument: $0, of: "--history") }
         promotion.allowsLoss = allowLoss
-        let outcome: Promotion.Outcome
-        do { outcome = try promotion.run(onProgress: { Terminal.line($0) }) } catch {
+        let result: Promotion.Outcome?
+        do { result = try promotion.run(onProgress: { Terminal.line($0) }) } catch {
             throw CommandFailure(.failure, "\(error)")
         }
+        guard let outcome = result else { return Terminal.line("the promoted site is serving") }
         Terminal.line(
             "\(Terminal.printable(Array(outcome.clusterName.utf8))) is serving; "
                 + (outcome.hasOldSiteStopped && outcome.warnings.isEmpty

@@ -129,13 +129,20 @@ package struct BackupMetrics {
 
     static func standbyLag(in metrics: inout Metrics) -> Metrics.Gauge {
         metrics.gauge(
-            "parley_standby_lag_seconds", help: "Time since which a standby may lack writes; 0 on other nodes.")
+            "parley_standby_lag_seconds",
+            help: "Time since which a standby may lack writes; 0 on other nodes.")
     }
 
     package func set(
-        _ scheduler: BackupScheduler, lag oldest: Instant.TimeAmount, since start: Instant, at now: Instant,
+        _ scheduler: BackupScheduler?, lag oldest: Instant.TimeAmount, since start: Instant, at now: Instant,
         in metrics: inout Metrics
     ) {
+        guard let scheduler else {
+            for gauge in [failed, retentionFailed, age, interval, lag, incrementalInterval] {
+                metrics.set(gauge, to: 0.0)
+            }
+            return
+        }
         metrics.set(failed, to: scheduler.failure != nil || scheduler.isOverdue ? 1 : 0)
         metrics.set(retentionFailed, to: scheduler.retentionFailure != nil ? 1 : 0)
         metrics.set(age, to: (now - (scheduler.lastSuccess ?? start)).seconds)

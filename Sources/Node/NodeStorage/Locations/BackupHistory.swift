@@ -99,10 +99,9 @@ struct BackupHistory {
         for base in files.filter(\.name.isFull).sorted(by: { $0.name.last > $1.name.last }).prefix(
             Self.maxProbes)
         {
-            guard var state = try? location.snapshot(base, progress: { _ in true }).get().keyspace else {
-                continue
-            }
-            var replay: LogReplay = LogReplay(files, cluster: cluster, history: id, in: location)
+            let loaded: BackupFiles.Outcome<LoadedBackup> = try location.snapshot(base) { _ in true }
+            guard var state = try? (consume loaded).get().keyspace else { continue }
+            var replay: LogReplay = LogReplay(self, in: location)
             do throws(BackupReadError) { _ = try replay.run(on: &state) } catch {
                 guard error.kind != .unavailable else { throw error }
             }

@@ -51,7 +51,8 @@ extension LoadedBackup {
             BackupFiles(try BackupTarget(directory) { _ in nil }, identities: identities),
             choice: HistoryChoice())
         let own: BackupHistory? = index.roots.first { history in
-            keyspace.backupHistory.map { $0 == history.id } ?? history.files.contains { $0.name == location.name }
+            keyspace.backupHistory.map { $0 == history.id }
+                ?? history.files.contains { $0.name == location.name }
         }
         // The directory may have no full backup. A failure leaves the state where the usable files end.
         var latest: Keyspace = keyspace

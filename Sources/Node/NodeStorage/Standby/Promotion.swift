@@ -37,7 +37,14 @@ package struct Promotion {
         sites = SiteDirectory(in: try BackupTarget(location, variables: variables))
     }
 
-    package func run(onProgress: (String) -> Void) throws -> Outcome {
+    /// Returns nil if it has only waited for the end of an interrupted promotion.
+    package func run(onProgress: (String) -> Void) throws -> Outcome? {
+        let records: Set<SiteRecord> = try sites.list()
+        for old in records.successions
+        where records.contains(.cut(old.identity)) && !records.contains(.serving(old.identity)) {
+            try awaitServing(old)
+            return nil
+        }
         let (cluster, statuses) = try chooseSite()
         guard let status = statuses.values.first(where: \.isLoaded) else { throw notLoaded(statuses) }
         let succession: SiteRecord.Succession = .init(
@@ -50,9 +57,7 @@ package struct Promotion {
         let reports: [StandbyStatus] = try awaitReports(of: Array(statuses.keys), in: cluster, succession)
         let cut: PromotionCut = try sites.read(.cut(succession.identity)) ?? PromotionCut(of: reports)
         try sites.write(.cut(succession.identity), cut)
-        try wait(for: "the new site to serve; see the logs of its nodes") {
-            try sites.list().contains(.serving(succession.identity))
-        }
+        try awaitServing(succession)
         let problems: [String] = Set(reports.flatMap(\.problems).map { "\($0.name): \($0.message)" }).sorted()
         return Outcome(
             clusterName: status.clusterName,
@@ -67,7 +72,8 @@ package struct Promotion {
         let nodes: [SiteRecord] = records.standbyNodes
         guard !nodes.isEmpty else {
             throw BackupError(
-                "no standby follows \(location); after a promotion, its nodes are no longer standbys")
+                "no standby follows \(location)"
+                    + (records.successions.isEmpty ? "" : "; the last promotion is complete"))
         }
         for case .request(let old) in records { try sites.remove(.request(old)) }
         let request: UInt64 = max(1, Entropy.seed())
@@ -125,14 +131,15 @@ package struct Promotion {
         guard loaded.allSatisfy({ loaded.count * 2 > $0.memberCount }) else { throw notLoaded(statuses) }
         guard history ?? succession.history == succession.history else {
             throw BackupError(
-                "the standby follows the history \(succession.history): restart its nodes with --standby-history"
+                "the standby follows the history \(succession.history): restart its nodes with "
+                    + "--standby-history"
             )
         }
         if history == nil, let rival = loaded.flatMap(\.rivals).first {
             throw BackupError(
                 "the standby follows the history \(succession.history), but \(rival) may be the current one "
-                    + "(see parley backup list): confirm with --history \(succession.history), or restart its "
-                    + "nodes with --standby-history")
+                    + "(see parley backup list): confirm with --history \(succession.history), or restart "
+                    + "its nodes with --standby-history")
         }
         try checkComplete(loaded)
     }
@@ -173,6 +180,12 @@ package struct Promotion {
         }
         try checkComplete(reports)
         return reports
+    }
+
+    private func awaitServing(_ succession: SiteRecord.Succession) throws {
+        try wait(for: "the new site to serve; see the logs of its nodes") {
+            try sites.list().contains(.serving(succession.identity))
+        }
     }
 
     private func wait(for subject: String, until isDone: () throws -> Bool) throws {

@@ -12,6 +12,7 @@ final class SiteFollower {
     private static let requestsAtOnce: Int = 16
     /// The interval of looking for a new history of the cluster, and of placing the namespaces again.
     private static let reviewInterval: Instant.TimeAmount = .seconds(10)
+    private static let silence: Instant.TimeAmount = .seconds(2)
     private static let maxRetryDelay: Instant.TimeAmount = .seconds(30)
 
     private(set) var root: StoreFollower?
@@ -102,8 +103,9 @@ final class SiteFollower {
     /// Applies what is new. `isFinal` looks at every store, whatever the markers say.
     func advance(history: HistoryID?, isFinal: Bool) throws {
         let now: Instant = Clock.now()
-        let isReview: Bool = isFinal || nextReview <= now
         try readMarkers()
+        // The markers also fall silent when the cluster begins a new history.
+        let isReview: Bool = isFinal || nextReview <= now || now - lastSignOfLife > Self.silence
         let claims: [HistoryID: [BackupMarker.Claim]] = Dictionary(
             grouping: markers.flatMap(\.claims), by: \.history)
         // The claim of an unknown history may be that of a followed store which has branched.
@@ -119,7 +121,7 @@ final class SiteFollower {
             } catch { return (store.name, error.message) }
         }
         for (name, failure) in failures { problems[name] = failure }
-        if root.map({ $0.hasNewHistory || $0.needsReload }) ?? true || isReview && !rivals.isEmpty {
+        if root.map({ $0.hasNewHistory || $0.needsReload }) ?? true || nextReview <= now && !rivals.isEmpty {
             try chooseRoot(history)
         }
         guard let root else { return }

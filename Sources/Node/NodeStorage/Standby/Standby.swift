@@ -144,7 +144,9 @@ package final class Standby: Sendable {
             throw BackupError("the record of this site's promotion is missing")
         }
         if let pending, site.root != nil {
-            if !state.withLock({ $0.status.isFrozen && $0.status.problems.isEmpty }), isDue || !isFrozen {
+            if !state.withLock({ $0.status.isFrozen && $0.status.problems.isEmpty && $0.failure == nil }),
+                isDue || !isFrozen
+            {
                 try freeze(site, for: pending)
                 next = Clock.now() + Self.pollInterval
             }

@@ -237,7 +237,10 @@ package final class BackupCoordinator: LoopComponent {
         if hasWritten, exchange(&seenHistories, with: audit.otherHistories) != audit.otherHistories {
             updateManifest()
         }
-        if let rivals = sharedLocation?.detail, rivals != oldRivals { report(.warning(rivals)) }
+        if let rivals = sharedLocation?.detail, rivals != oldRivals {
+            report(.warning(rivals))
+            branches.showActivity()
+        }
         guard expected > .zero, !audit.coverage.reaches(expected) else { return }
         if configuration.namespace == nil { clock.plan.identity.recordLoss() }
         report(.warning("backup files have vanished from \(clock.plan.destination): writing a full backup"))

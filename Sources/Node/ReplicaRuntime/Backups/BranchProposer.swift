@@ -26,6 +26,7 @@ final class BranchProposer: EnvironmentAccess {
     private let submitter: CommandSubmitter
     private var suspect: Suspect?
     private var nextProposal: Instant = .zero
+    private var nextActivity: Instant = .never
     /// Why the history can't be continued.
     private(set) var failure: String?
     /// Whether the root group has branched, and this namespace has yet to follow.
@@ -48,9 +49,16 @@ final class BranchProposer: EnvironmentAccess {
         suspect = Suspect(file: file, since: now, isAtStart: isAtStart)
     }
 
+    /// Causes a new file, whose name tells another cluster in the location that this idle one still runs.
+    func showActivity() { nextActivity = now + Self.retryInterval }
+
     /// `group` is nil for the root group.
     func advance(in group: GroupID?, isCurrent: Bool) {
         guard let history = core.keyspace.backupHistory else { return }
+        if nextActivity <= now {
+            nextActivity = .never
+            submitter.submitInternal(.agree(core.keyspace.agreedLevel))
+        }
         let generation: UInt64 = core.keyspace.backupBranch?.generation ?? 0
         var action: BranchBackups = BranchBackups()
         action.from = history

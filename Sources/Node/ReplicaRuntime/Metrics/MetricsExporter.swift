@@ -77,10 +77,8 @@ package final class MetricsExporter: EnvironmentAccess {
         metrics.record(node.gossip.status(memberList, at: now))
         if let faultControl { metrics.record(faultControl.table) }
         if let serverSecrets { metrics.record(serverSecrets) }
-        if let schedule = backups.schedule {
-            let lag: Instant.TimeAmount = max(backups.lag.age, namespaces.backupLag)
-            metrics.record(schedule, lag: lag, since: environment.startedAt, at: now)
-        }
+        let lag: Instant.TimeAmount = max(backups.lag.age, namespaces.backupLag)
+        metrics.record(backups.schedule, lag: lag, since: environment.startedAt, at: now)
         let sample = StatusMetrics.Sample(
             status: status, server: transport.counters, connections: transport.openConnections,
             connectionLimit: transport.maxConnections,

@@ -197,7 +197,7 @@ package final class NodeMetrics {
     func record(_ secrets: TLSCredentials) { certificates.set(secrets, in: &metrics) }
 
     /// Records the scheduled backup metrics.
-    func record(_ clock: BackupScheduler, lag: Instant.TimeAmount, since start: Instant, at now: Instant) {
+    func record(_ clock: BackupScheduler?, lag: Instant.TimeAmount, since start: Instant, at now: Instant) {
         backups.set(clock, lag: lag, since: start, at: now, in: &metrics)
     }
 

@@ -19,8 +19,9 @@ import Store
         case reload
         /// The cluster has removed this host in its absence, according to the member at this URL.
         case rejoin(through: String)
-        /// A standby site has taken over from this history, so the node ends instead.
-        case superseded(HistoryID)
+        /// A standby site has taken over from this history, so the node ends instead. The ID is nil once the
+        /// node has failed to copy its last writes, so that it does not confirm them.
+        case superseded(HistoryID?)
     }
 
     /// Why an intact replica must be opened again at once. It is the ``failure`` of a namespace's replica.
