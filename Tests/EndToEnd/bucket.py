@@ -2,7 +2,7 @@
 
 It verifies each signature and requires Content-MD5, as a bucket with Object Lock does. It lists three keys a
 page and ignores the delimiter. Tests steer it without a signature: PUT /_faults and /_credentials take words;
-GET /_keys, /_uploads, /_faults, /_events and /_object/KEY show its state, and DELETE /_object/KEY deletes.
+GET /_keys, /_uploads, /_faults, /_events, /_requests and /_object/KEY show its state, and DELETE /_object/KEY deletes.
 A fault such as archived:PATTERN applies to the keys that match the regular expression.
 
 It is also its own HTTP proxy, with the certificate in TUNNEL_PEM for CONNECT, and STS (/_sts) and a container's
@@ -32,6 +32,7 @@ PORT, REGION = int(sys.argv[1]), sys.argv[2]
 credentials = sys.argv[3:]
 files, uploads, faults = {}, {}, []
 events, identity_token = [], []
+requests = []  # Without the further pages of listings, which a real bucket would not need.
 issued = {}  # The secret, session token and expiry of temporary credentials, by their key.
 lock = threading.Lock()
 PAGE = "<html><body>Please log in</body></html>"
@@ -142,7 +143,7 @@ class Store(http.server.BaseHTTPRequestHandler):
             self.answer(200, files[name.removeprefix("object/")])
         else:
             keys = [key for key, _ in uploads.values()]
-            lines = {"keys": files, "faults": faults, "events": events, "uploads": keys}[name]
+            lines = {"keys": files, "faults": faults, "events": events, "uploads": keys, "requests": requests}[name]
             self.answer(200, "".join(f"{line}\n" for line in sorted(lines)))
 
     def list_objects(self, query):
@@ -288,6 +289,8 @@ class Store(http.server.BaseHTTPRequestHandler):
             if url.path.startswith("/_"):
                 self.control(url.path[2:], body)
             else:
+                if "continuation-token" not in url.query:
+                    requests.append(f"{self.command} {unquote(self.path)}")
                 self.route(url.path, dict(parse_qsl(url.query, keep_blank_values=True)), body)
 
     def do_CONNECT(self):
