@@ -32,7 +32,7 @@ public struct RestoreSettings: Sendable {
     public var hasPeers = false
     /// Whether the whole log is treated as committed, for recovery after the quorum is lost.
     public var commitsWholeLog = false
-    /// The state at the log's start, if its checkpoint has yet to be written.
+    /// The state at the log's start, if it has no checkpoint. The caller must then have one written.
     public var seed: Keyspace?
 
     /// Creates settings with the default limits.
@@ -165,8 +165,7 @@ public func restore<D: Disk>(
         for position in base.damaged { try checkpoints.remove(position) }
         var abstains = settings.newDisk != nil
         if isPlanted(.emptyDiskVotes), voterState?.hasVote == false { abstains = false }
-        var replica = try replay(settings, &log, &base, abstains: abstains, seed: seed, now: now)
-        if base.isUnwritten { replica.forceCheckpoint() }
+        let replica = try replay(settings, &log, &base, abstains: abstains, seed: seed, now: now)
         let isAlone = abstains && !replica.raft.abstains
         try requirePeers(toRepair: log.recovered.loss, settings, replica.keyspace)
         if isAlone, voterState?.hasVote == false {
@@ -243,7 +242,6 @@ private struct Base {
     var reference: SnapshotReference
     /// The checkpoints that could not be loaded.
     var damaged: [LogPosition] = []
-    var isUnwritten: Bool = false
 }
 
 /// Loads the newest valid checkpoint, or the empty state. The log reaches back to the oldest retained
@@ -277,7 +275,7 @@ private func newestCheckpoint<D: Disk>(
         let position: LogPosition = LogPosition(index: seed.appliedIndex, term: seed.appliedTerm)
         return Base(
             keyspace: seed, reference: SnapshotReference(position: position, configuration: first),
-            damaged: damaged, isUnwritten: true)
+            damaged: damaged)
     }
     return Base(
         keyspace: Keyspace(limits: settings.storeLimits, level: .first),

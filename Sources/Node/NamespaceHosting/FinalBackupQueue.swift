@@ -134,7 +134,9 @@ package final class FinalBackupQueue: EnvironmentAccess {
             collectResults()
         }
         if !jobs.isEmpty, environment.isSuperseded { environment.restart = .superseded(nil) }
-        for job in jobs.values { warn(job, "keep the directory, and start the node again to copy them") }
+        let remedy: String =
+            environment.isSuperseded ? "save them with parley recover" : "start the node again to copy them"
+        for job in jobs.values { warn(job, "keep the directory, and \(remedy)") }
     }
 
     /// The doctor's checks of the backups that have failed or are overdue.

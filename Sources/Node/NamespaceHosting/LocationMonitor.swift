@@ -82,11 +82,30 @@ final class LocationMonitor: EnvironmentAccess {
         isDeclared = state.backupSetting == action.setting
         guard !isDeclared else { return }
         nextDeclaration = now + Self.retryInterval
+        if let old = state.backupSetting, old.destination != action.setting?.destination { retire(old) }
         root.submit(action)
+    }
+
+    /// Tells the standbys of a location that the cluster no longer writes there, nor sees a succession.
+    private func retire(_ setting: BackupSetting) {
+        guard let identity = state.historyID, let id = state.backupLocation(at: setting.destination)?.id
+        else { return }
+        pool.run {
+            [
+                sites = SiteDirectory(in: configuration.backups.target(of: setting)),
+                report = environment.report
+            ] in
+            do {
+                if try sites.list().contains(.location(id)) { try sites.write(.retired(identity)) }
+            } catch {
+                report(.warning("a standby of \(setting.destination) can't be told of the change: \(error)"))
+            }
+        }
     }
 
     private func start(_ plan: ScheduledBackups, _ history: HistoryID, _ identity: HistoryID) {
         let predecessor: HistoryID? = root.servesClients ? state.ancestors.first : nil
+        let shared: UInt64? = state.backupSetting.flatMap { state.backupLocation(at: $0.destination)?.id }
         let task: BackgroundTask<LocationIdentity.Check?> = BackgroundTask(on: pool) {
             [isLeader = root.core.isLeader, node = configuration.name, cluster = memberList.cluster] _ in
             guard
@@ -95,6 +114,12 @@ final class LocationMonitor: EnvironmentAccess {
             let sites: SiteDirectory = SiteDirectory(in: plan.target)
             if Succession.find(among: check.records, of: identity) != nil {
                 try? sites.write(.stopping(identity, node: node))
+            }
+            // The cluster has returned, or has only changed the path.
+            if check.records.contains(.retired(identity)), let shared,
+                check.records.contains(.location(shared))
+            {
+                try? sites.remove(.retired(identity))
             }
             for old in check.records.successions
             where old.history == predecessor && old.successor == cluster

@@ -100,6 +100,15 @@ private func start(
     var inbound: [Inbound] = []
     // The other ports stay closed meanwhile, so that their clients try the next address at once.
     if !isRestart, let standby = try withStartError({ try Standby(configuration, report: report) }) {
+        // A port that is in use must fail now, and not after a promotion has stopped the other site.
+        try withStartError {
+            for kind in [APISocket.Kind.etcd, .consul] {
+                _ = try APISocket.open(kind, configuration, beside: server, nil, report)
+            }
+            for address in [configuration.listen] + (configuration.dnsPort.map { [$0.listen] } ?? []) {
+                _ = try UDPSocket(on: address)
+            }
+        }
         let reloader: SecretReloader = try SecretReloader(
             secrets, keyFile: nil, keys: [], log: RedirectedOutput.standardError
         ) { _ in }

@@ -1,4 +1,4 @@
-import BackupStorage
+package import BackupStorage
 import Cryptography
 import Primitives
 package import Store
@@ -35,6 +35,10 @@ package final class NodeBackups: Sendable {
     package var version: Int { state.withLock { $0.version } }
     /// The root group's branch, which the namespaces follow.
     package var branch: BackupBranch? { state.withLock { $0.branch } }
+
+    package func target(of setting: BackupSetting) -> BackupTarget {
+        ScheduledBackups(setting, variables: variables).target
+    }
 
     /// Adopts the root group's state.
     package func follow(_ root: Keyspace) {

@@ -16,8 +16,15 @@ package struct StandbySettings: Sendable {
 /// checkpoints first would make a promotion as slow as the data is large.
 package final class PromotedStates: Sendable {
     private let states: Mutex<[String: Keyspace]> = Mutex([:])
+    private let time: Mutex<Instant?> = Mutex(nil)
 
     package init() {}
+
+    /// When this process was promoted.
+    package var promotedAt: Instant? {
+        get { time.withLock { $0 } }
+        set { time.withLock { $0 = newValue } }
+    }
 
     package subscript(directory: String) -> Keyspace? {
         get { states.withLock { $0[directory] } }

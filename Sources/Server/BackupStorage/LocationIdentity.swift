@@ -103,8 +103,9 @@ package final class LocationIdentity: Sendable {
 
     private func hasFiles(of history: HistoryID, since: WallTime) throws -> Bool {
         let names: [String] = try target.openForReading().listing(of: "").map { Array($0.files.keys) } ?? []
+        guard names.contains(where: { BackupMarker.node(of: $0, in: history) != nil }) else { return false }
         return names.lazy.compactMap { BackupFileName($0) }.contains {
-            $0.tag == history.rawValue
+            $0.isFull && $0.tag == history.rawValue
                 && ($0.digest != nil || $0.time.milliseconds < since.milliseconds - Self.minAge)
         }
     }

@@ -15,6 +15,8 @@ package enum SiteRecord: Hashable, Sendable {
     /// The log entries from which the successor continues.
     case cut(HistoryID)
     case serving(HistoryID)
+    /// The cluster has moved its backups elsewhere, or ended them.
+    case retired(HistoryID)
 
     /// The decision that a standby site replaces a cluster.
     package struct Succession: Hashable, Sendable {
@@ -49,6 +51,7 @@ package enum SiteRecord: Hashable, Sendable {
         case "stopped": self = .stopped(HistoryID(id), node: String(rest.dropLast(Self.ending.count)))
         case "cut": self = .cut(HistoryID(id))
         case "serving": self = .serving(HistoryID(id))
+        case "retired": self = .retired(HistoryID(id))
         default: return nil
         }
         guard self.name == name else { return nil }
@@ -70,6 +73,7 @@ package enum SiteRecord: Hashable, Sendable {
         case .stopped(let id, let node): "stopped.\(hex(id.rawValue)).\(node)\(Self.ending)"
         case .cut(let id): "cut.\(hex(id.rawValue))"
         case .serving(let id): "serving.\(hex(id.rawValue))"
+        case .retired(let id): "retired.\(hex(id.rawValue))"
         }
     }
 }

@@ -34,8 +34,10 @@ struct Promote: ParsableCommand {
         promotion.history = try history.map { try HistoryID(argument: $0, of: "--history") }
         promotion.allowsLoss = allowLoss
         let result: Promotion.Outcome?
-        do { result = try promotion.run(onProgress: { Terminal.line($0) }) } catch {
-            throw CommandFailure(.failure, "\(error)")
+        do {
+            result = try promotion.run(onProgress: { Terminal.line(Terminal.printable(Array($0.utf8))) })
+        } catch {
+            throw CommandFailure(.failure, Terminal.printable(Array("\(error)".utf8)))
         }
         guard let outcome = result else { return Terminal.line("the promoted site is serving") }
         Terminal.line(

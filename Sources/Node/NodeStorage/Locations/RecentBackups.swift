@@ -40,14 +40,19 @@ package struct RecentBackups: Sendable {
             guard error.isAfterEnd, awaitsFlush || awaitsClose || isRecent(time.limit) else { throw error }
             return nil
         }
-        if let ambiguity = plan.ambiguity { throw BackupReadError(.foreign, ambiguity) }
+        // The history that settles an ambiguity may be that of a restore whose first backup is on its way.
+        let isOutdated: Bool = plan.stores.compactMap(\.activeUntil).contains { $0.milliseconds < start }
+        if let ambiguity = plan.ambiguity {
+            if time == .latest, awaitsFlush, isOutdated || plan.stores.contains(where: \.isClosed) {
+                return nil
+            }
+            throw BackupReadError(.foreign, ambiguity)
+        }
         guard time == .latest else { return plan }
         // The live namespace's files do not matter if an earlier one was chosen.
         if !repository.choice.required.isEmpty, plan.stores.allSatisfy(\.isClosed) { return plan }
         let open: [WallTime] = plan.stores.filter { !$0.isClosed }.compactMap(\.activeUntil)
-        if awaitsFlush, plan.stores.compactMap(\.activeUntil).contains(where: { $0.milliseconds < start }) {
-            return nil
-        }
+        if awaitsFlush, isOutdated { return nil }
         return awaitsClose && (open + plan.openHistories).contains(where: isRecent) ? nil : plan
     }
 

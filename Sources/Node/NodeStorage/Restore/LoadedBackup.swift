@@ -106,7 +106,7 @@ package struct LoadedBackup {
     ) throws(StartError) {
         keyspace.beginNewHistory()
         states?[settings.dataDirectory] = keyspace
-        if states != nil, Standby.isInitialized(settings.dataDirectory) { return }
+        if states != nil, StandbyDirectory(path: settings.dataDirectory).isInitialized { return }
         do throws(RestoreError) {
             try seedDataDirectory(
                 settings, with: keyspace, at: position, members: Configuration(voters: settings.voters),

@@ -21,6 +21,8 @@ package struct Promotion {
     /// How long a standby node may take to answer, once a majority has.
     private static let answerTimeout: Instant.TimeAmount = .seconds(2)
     private static let requestTimeout: Instant.TimeAmount = .seconds(10)
+    /// For this long after a promotion, a command without a name may be its repetition.
+    private static let repetitionMilliseconds: Int64 = 3_600_000
     private static let stepTimeout: Instant.TimeAmount = .seconds(120)
 
     /// Chooses among several standby sites.
@@ -37,44 +39,97 @@ package struct Promotion {
         sites = SiteDirectory(in: try BackupTarget(location, variables: variables))
     }
 
-    /// Returns nil if it has only waited for the end of an interrupted promotion.
+    /// Returns nil if an earlier command has already promoted the site.
     package func run(onProgress: (String) -> Void) throws -> Outcome? {
         let records: Set<SiteRecord> = try sites.list()
-        for old in records.successions
-        where records.contains(.cut(old.identity)) && !records.contains(.serving(old.identity)) {
-            try awaitServing(old)
+        let last: (record: SiteRecord.Succession, details: SuccessionDetails)? = try records.successions
+            .compactMap { record in
+                try sites.read(.succession(record)).map { (record, $0 as SuccessionDetails) }
+            }
+            .max { $0.1.time < $1.1.time }
+        let isOpen: Bool = last.map { !records.contains(.serving($0.record.identity)) } ?? false
+        if let last, records.contains(.cut(last.record.identity)),
+            clusterName.map({ $0 == last.details.clusterName }) ?? (isOpen && records.standbyNodes.isEmpty)
+        {
+            try awaitServing(last.record)
             return nil
         }
-        let (cluster, statuses) = try chooseSite()
+        guard !records.standbyNodes.isEmpty else {
+            let since: String? = last.map {
+                "; \($0.details.clusterName) took over at \($0.details.time.rfc3339)"
+            }
+            throw BackupError("no standby follows \(location)\(since ?? "")")
+        }
+        let (cluster, statuses, bystanders) = try chooseSite(among: records)
+        if let last, clusterName == nil, last.details.bystanders.contains(cluster),
+            Clock.wallTime().milliseconds - last.details.time.milliseconds < Self.repetitionMilliseconds
+        {
+            throw BackupError(
+                "\(last.details.clusterName) has just been promoted: to promote another site in turn, name it "
+                    + "with --cluster-name")
+        }
         guard let status = statuses.values.first(where: \.isLoaded) else { throw notLoaded(statuses) }
-        let succession: SiteRecord.Succession = .init(
+        var succession: SiteRecord.Succession = .init(
             of: status.identity, history: status.history, by: cluster)
-        if try !sites.list().contains(.succession(succession)) {
+        let details: SuccessionDetails = SuccessionDetails(
+            clusterName: status.clusterName, time: Clock.wallTime(), bystanders: bystanders)
+        let warnings: [String] = try placementWarnings(status.placements, on: Set(statuses.keys))
+        if let begun = records.successions.first(where: {
+            $0.identity == status.identity && $0.successor == cluster
+        }) {
+            succession = begun
+        } else {
             try check(statuses, follow: succession)
-            try record(succession)
+            try record(succession, details)
         }
         onProgress("the succession is recorded; waiting for the old site's last writes")
         let reports: [StandbyStatus] = try awaitReports(of: Array(statuses.keys), in: cluster, succession)
         let cut: PromotionCut = try sites.read(.cut(succession.identity)) ?? PromotionCut(of: reports)
+        // The old site may have begun a new history just before.
+        if let history = cut[Namespace.defaultName]?.history, history != succession.history {
+            let old: SiteRecord.Succession = succession
+            succession = .init(of: old.identity, history: history, by: cluster)
+            try sites.write(.succession(succession), details)
+            try sites.remove(.succession(old))
+        }
         try sites.write(.cut(succession.identity), cut)
+        onProgress("starting \(status.clusterName)")
         try awaitServing(succession)
-        let problems: [String] = Set(reports.flatMap(\.problems).map { "\($0.name): \($0.message)" }).sorted()
         return Outcome(
             clusterName: status.clusterName,
             completeUntil: reports.map(\.completeUntil).min() ?? status.completeUntil,
             hasOldSiteStopped: reports.allSatisfy(\.hasSeenStop),
-            warnings: problems + cut.omitted.map { "the namespace \($0) was left out" })
+            warnings: Set(reports.flatMap(\.problems).map(\.text)).sorted() + warnings
+                + cut.omitted.map { "the namespace \($0) was left out" })
     }
 
-    /// Returns the standby site, and the status of its running nodes by name.
-    private func chooseSite() throws -> (ClusterID, [String: StandbyStatus]) {
-        let records: Set<SiteRecord> = try sites.list()
-        let nodes: [SiteRecord] = records.standbyNodes
-        guard !nodes.isEmpty else {
-            throw BackupError(
-                "no standby follows \(location)"
-                    + (records.successions.isEmpty ? "" : "; the last promotion is complete"))
+    /// What to do about a successor that will never serve.
+    static func abandoning(_ record: SiteRecord.Succession) -> String {
+        "if that site is lost for good, delete \(SiteRecord.succession(record).name) and "
+            + "\(SiteRecord.cut(record.identity).name) in the location's directory \(SiteRecord.directory), and "
+            + "promote another standby, or use parley restore"
+    }
+
+    /// Throws if a store would have no quorum among the running nodes.
+    private func placementWarnings(_ placements: [StorePlacement], on running: Set<String>) throws -> [String]
+    {
+        let short: [String] = placements.filter {
+            $0.nodes.count(where: running.contains) * 2 <= $0.nodes.count
         }
+        .map {
+            "\($0.name) can't serve without \($0.nodes.filter { !running.contains($0) }.joined(separator: ", "))"
+        }
+        if let first = short.first, !allowsLoss {
+            throw BackupError("\(first): start the standby's other nodes, or add --allow-loss")
+        }
+        return short + placements.filter(\.isDeferred).map { "\($0.name) serves once hosts have joined" }
+    }
+
+    /// Returns the standby site, the status of its running nodes by name, and the other sites.
+    private func chooseSite(among records: Set<SiteRecord>) throws -> (
+        ClusterID, [String: StandbyStatus], [ClusterID]
+    ) {
+        let nodes: [SiteRecord] = records.standbyNodes
         for case .request(let old) in records { try sites.remove(.request(old)) }
         let request: UInt64 = max(1, Entropy.seed())
         try sites.write(.request(request))
@@ -95,7 +150,9 @@ package struct Promotion {
             let waited: Instant.TimeAmount = Clock.now() - start
             let isComplete: Bool = answers.values.reduce(0) { $0 + $1.count } == nodes.count
             if isComplete || waited > (ready.isEmpty ? Self.requestTimeout : Self.answerTimeout) {
-                if let site = ready.first, ready.count == 1 { return site }
+                if let site = ready.first, ready.count == 1 {
+                    return (site.key, site.value, answers.keys.filter { $0 != site.key })
+                }
                 let found: String = answers.values.map { statuses in
                     let first: StandbyStatus = statuses.values.first ?? StandbyStatus()
                     return "\(first.clusterName) (\(statuses.count) of \(first.memberCount) nodes)"
@@ -147,21 +204,25 @@ package struct Promotion {
     private func checkComplete(_ statuses: [StandbyStatus]) throws {
         guard !allowsLoss, let problem = statuses.flatMap(\.problems).first else { return }
         throw BackupError(
-            "the standby lacks writes of \(problem.name): \(problem.message); try again, or add --allow-loss "
-                + "to continue without them")
+            "the standby may lack writes: \(problem.text); try again, or add --allow-loss to continue "
+                + "without them")
     }
 
     /// Of two commands that record different successors at once, at least one sees the other's record.
-    private func record(_ succession: SiteRecord.Succession) throws {
-        func hasRival() throws -> Bool {
-            try sites.list().successions.contains { $0.identity == succession.identity && $0 != succession }
+    private func record(_ succession: SiteRecord.Succession, _ details: SuccessionDetails) throws {
+        func checkRivals(undoing: Bool) throws {
+            let all: [SiteRecord.Succession] = try sites.list().successions
+            guard
+                let rival = all.first(where: {
+                    $0.identity == succession.identity && $0.successor != succession.successor
+                })
+            else { return }
+            if undoing { try sites.remove(.succession(succession)) }
+            throw BackupError("another standby site is taking over; \(Self.abandoning(rival))")
         }
-        if try !hasRival() {
-            try sites.write(.succession(succession))
-            guard try hasRival() else { return }
-            try sites.remove(.succession(succession))
-        }
-        throw BackupError("another standby site is taking over from this cluster")
+        try checkRivals(undoing: false)
+        try sites.write(.succession(succession), details)
+        try checkRivals(undoing: true)
     }
 
     private func awaitReports(of nodes: [String], in cluster: ClusterID, _ succession: SiteRecord.Succession)
@@ -171,8 +232,9 @@ package struct Promotion {
         var majoritySince: Instant?
         try wait(for: "the standby nodes to read the last files") {
             reports = try read(nodes.map { .standby(cluster, node: $0) }).map(\.1).filter {
-                $0.isFrozen && $0.history == succession.history
+                $0.isFrozen && $0.identity == succession.identity
             }
+            guard Set(reports.map(\.history)).count == 1 else { return false }
             guard let first = reports.first, reports.count * 2 > first.memberCount else { return false }
             let since: Instant = majoritySince ?? Clock.now()
             majoritySince = since
@@ -183,7 +245,7 @@ package struct Promotion {
     }
 
     private func awaitServing(_ succession: SiteRecord.Succession) throws {
-        try wait(for: "the new site to serve; see the logs of its nodes") {
+        try wait(for: "the new site to serve: see the logs of its nodes; \(Self.abandoning(succession))") {
             try sites.list().contains(.serving(succession.identity))
         }
     }

@@ -13,6 +13,8 @@ final class SiteFollower {
     /// The interval of looking for a new history of the cluster, and of placing the namespaces again.
     private static let reviewInterval: Instant.TimeAmount = .seconds(10)
     private static let silence: Instant.TimeAmount = .seconds(2)
+    /// By how much more than three intervals one store's backups may be behind the others.
+    private static let maxSkew: Instant.TimeAmount = .seconds(30)
     private static let maxRetryDelay: Instant.TimeAmount = .seconds(30)
 
     private(set) var root: StoreFollower?
@@ -22,6 +24,9 @@ final class SiteFollower {
     private(set) var lastSignOfLife: Instant = Clock.now()
     private var shards: [String: (group: GroupID, follower: StoreFollower)] = [:]
     private var hosted: [Namespace] = []
+    private var placements: [StorePlacement] = []
+    private var memoryProblem: String?
+    private var isSeeding: Bool = false
     private var loadsAtOnce: Int = 1
     private var problems: [String: String] = [:]
     private var markers: [BackupMarker] = []
@@ -45,46 +50,66 @@ final class SiteFollower {
 
     /// A reader caches headers and their failures, so each pass gets its own.
     private var files: BackupFiles {
-        BackupFiles(target, identities: identities, maxMemory: configuration.memory.warning)
+        BackupFiles(target, identities: identities, maxMemory: isSeeding ? nil : configuration.memory.warning)
     }
 
     private var followers: [StoreFollower] { (root.map { [$0] } ?? []) + shards.values.map(\.follower) }
+
+    /// The interval of the followed cluster's incremental files and markers.
+    var interval: Instant.TimeAmount {
+        .milliseconds(Int(root?.backup.keyspace.backupSetting?.incrementalMilliseconds ?? 1_000))
+    }
 
     func describe(into status: inout StandbyStatus) {
         status.identity = root?.backup.keyspace.historyID ?? .zero
         status.history = root?.history ?? .zero
         status.positions = followers.map(\.position)
         status.problems = problems.sorted { $0.key < $1.key }.map { StoreProblem(name: $0, message: $1) }
+        status.isLoaded = root != nil
         status.rivals = rivals
+        status.placements = placements
+        if let memoryProblem { status.problems.append(StoreProblem(site: memoryProblem)) }
+        let newest: Int64 = followers.map(\.completeUntil.milliseconds).max() ?? 0
+        for store in followers
+        where problems[store.name] == nil
+            && newest - store.completeUntil.milliseconds > (interval * 3 + Self.maxSkew).milliseconds
+        {
+            status.problems.append(
+                StoreProblem(name: store.name, message: "its backups end at \(store.completeUntil.rfc3339)"))
+        }
         let absent: [WallTime] = hosted.filter { shards[$0.name] == nil }.map(\.createdAt)
         status.completeUntil = (followers.map(\.completeUntil) + absent).min() ?? WallTime(milliseconds: 0)
     }
 
     // MARK: Following
 
-    /// Loads `default` unless the followed history is still current. `history` names one instead.
-    func chooseRoot(_ history: HistoryID?, upTo end: LogIndex? = nil) throws(BackupReadError) {
-        var choice: HistoryChoice = HistoryChoice()
-        choice.required = history.map { [$0] } ?? []
-        let index: BackupIndex = try BackupIndex(files, choice: choice)
-        let current: [HistoryID] = HistoryChoice.newest(of: index.roots).map(\.id)
-        let kept: HistoryID? = root.flatMap { current.contains($0.history) ? $0.history : nil }
-        let named: BackupHistory? = index.roots.first { $0.id == history ?? kept }
-        let chosen: BackupHistory = if let named { named } else { try index.root(at: .latest) }
-        guard history ?? chosen.id == chosen.id else {
-            throw BackupReadError(.notFound, "\(history ?? .zero) is no history in \(target.text)")
+    /// Loads `default` unless the followed history is still current.
+    func chooseRoot() throws(BackupReadError) {
+        let index: BackupIndex = try BackupIndex(files, choice: HistoryChoice())
+        var current: [BackupHistory] = HistoryChoice.newest(of: index.roots)
+        // A replaced history is never followed, because it lacks later writes and revocations.
+        if let named = configuration.standby?.history {
+            let own: [BackupHistory] = current.filter { $0.id == named }
+            current = own.isEmpty ? current.filter { $0.lineage?.ancestors.contains(named) == true } : own
+            guard !current.isEmpty else {
+                throw BackupReadError(.notFound, "no current history is or continues \(named)")
+            }
         }
-        rivals = history == nil ? current.filter { $0 != chosen.id } : []
+        guard let chosen = current.first(where: { $0.id == root?.history || current.count == 1 }) else {
+            let choices: String = current.map { "\($0.id)" }.joined(separator: ", ")
+            throw BackupReadError(
+                .notFound,
+                current.isEmpty
+                    ? "it has no scheduled backups"
+                    : "several histories are current (\(choices)): choose one with --standby-history")
+        }
+        rivals = current.map(\.id).filter { $0 != chosen.id }
         root?.acknowledgeHistories()
-        if let root, root.history == chosen.id, !root.needsReload,
-            root.position.index <= end ?? LogIndex(.max)
-        {
-            return
-        }
+        if let root, root.history == chosen.id, !root.needsReload { return }
         if root?.history != chosen.id { (shards, hosted, problems) = ([:], [], [:]) }
         root = nil
         root = try StoreFollower(
-            Namespace.defaultName, from: chosen, beside: index.roots, upTo: end, in: index.files)
+            Namespace.defaultName, from: chosen, beside: index.roots, upTo: nil, in: index.files)
         nextReview = .zero
     }
 
@@ -101,7 +126,7 @@ final class SiteFollower {
     }
 
     /// Applies what is new. `isFinal` looks at every store, whatever the markers say.
-    func advance(history: HistoryID?, isFinal: Bool) throws {
+    func advance(isFinal: Bool) throws {
         let now: Instant = Clock.now()
         try readMarkers()
         // The markers also fall silent when the cluster begins a new history.
@@ -122,7 +147,7 @@ final class SiteFollower {
         }
         for (name, failure) in failures { problems[name] = failure }
         if root.map({ $0.hasNewHistory || $0.needsReload }) ?? true || nextReview <= now && !rivals.isEmpty {
-            try chooseRoot(history)
+            try chooseRoot()
         }
         guard let root else { return }
         if exchange(&root.hasNewCatalogue, with: false) || nextReview <= now {
@@ -149,6 +174,14 @@ final class SiteFollower {
         try namespaces.place(&root)
         loadsAtOnce = namespaces.budget.concurrency
         hosted = root.keyspace.namespaces().filter { namespaces.isHosted($0.name) }
+        placements = root.keyspace.namespaces().filter(\.isReady).map {
+            StorePlacement(name: $0.name, nodes: $0.replicas.map(\.nodeName), isDeferred: $0.isDeferred)
+        }
+        let deferred: [Int] = hosted.filter(\.isDeferred).map(\.restored.deferredBytes)
+        let resident: Int = hosted.compactMap { shards[$0.name]?.follower.backup.keyspace.memoryUsage.total }
+            .reduce(root.keyspace.memoryUsage.total, +)
+        let isFitting: Bool = (try? namespaces.budget.check(needing: resident + (deferred.max() ?? 0))) != nil
+        memoryProblem = isFitting ? nil : "\(configuration.name) has too little memory for its shards"
         let groups: Set<GroupID> = Set(hosted.map(\.group))
         shards = shards.filter { groups.contains($0.value.group) }
         problems = problems.filter { name, _ in
@@ -206,6 +239,7 @@ final class SiteFollower {
     /// their state.
     func seed(from cut: PromotionCut, where isNeeded: (_ directory: String) -> Bool) throws {
         guard let end = cut[Namespace.defaultName] else { throw BackupError("the cut lacks default") }
+        isSeeding = true
         _ = try followers.concurrentMap(limit: Self.requestsAtOnce) { [files] store in
             guard let end = cut[store.name], end.history == store.history, store.position.index < end.index
             else { return }
@@ -213,10 +247,12 @@ final class SiteFollower {
             try? store.advance(with: [], lists: true, isFinal: true, upTo: end.index, in: files)
         }
         if root?.position != end {
-            let kept: [String: (group: GroupID, follower: StoreFollower)] = shards
             root = nil
-            try chooseRoot(end.history, upTo: end.index)
-            shards = kept
+            let index: BackupIndex = try BackupIndex(files, choice: HistoryChoice())
+            guard let history = index.roots.first(where: { $0.id == end.history }) else {
+                throw BackupError("the history \(end.history) is missing")
+            }
+            root = try StoreFollower(end.name, from: history, beside: [], upTo: end.index, in: index.files)
         }
         guard let root else { return }
         var state: LoadedBackup = root.backup
@@ -226,19 +262,24 @@ final class SiteFollower {
             return !isNeeded(
                 ReplicaDirectory(group: entry.group, replica: replica, in: configuration.dataDirectory).path)
         }
-        try loadShards(at: cut)
-        let stores: [StoreFollower] = hosted.compactMap { shards[$0.name]?.follower }
-        if let short = (stores + [root]).first(where: { cut[$0.name] ?? $0.position != $0.position }) {
-            throw BackupError("the files of \(short.name) end before the entry at which it was promoted")
-        }
-        // From here on the states are consumed, so a second attempt loads them again.
-        (self.root, shards) = (nil, [:])
-        _ = root.take()
         namespaces.keepsStates = true
-        let sizes: [Int] = try stores.concurrentMap(limit: 8) { [namespaces] store in
-            try namespaces.write(store.name, from: store.take()) { _, _, _ in }
+        // Those that wait for hosts do not fit into the memory together.
+        let batches: [[Namespace]] =
+            hosted.filter(\.isDeferred).map { [$0] } + [hosted.filter { !$0.isDeferred }]
+        for batch in batches {
+            hosted = batch
+            try loadShards(at: cut)
+            // The states are consumed, so a second attempt loads them again.
+            let stores: [StoreFollower] = batch.compactMap { shards.removeValue(forKey: $0.name)?.follower }
+            if let short = (stores + [root]).first(where: { cut[$0.name] ?? $0.position != $0.position }) {
+                throw BackupError("the files of \(short.name) end before the entry at which it was promoted")
+            }
+            _ = try stores.concurrentMap(limit: Self.requestsAtOnce) { [namespaces] store in
+                try namespaces.write(store.name, from: store.take()) { _, _, _ in }
+            }
         }
-        for (store, bytes) in zip(stores, sizes) { namespaces.complete(store.name, bytes: bytes) }
+        self.root = nil
+        _ = root.take()
         for name in namespaces.names { namespaces.complete(name, bytes: 0) }
         if isNeeded(configuration.dataDirectory) { try namespaces.finish(root: &state) { _, _, _ in } }
     }

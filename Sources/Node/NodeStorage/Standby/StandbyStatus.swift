@@ -26,6 +26,41 @@ struct StoreProblem: FieldCodable, Equatable {
     }
 }
 
+extension StoreProblem {
+    /// A problem of no single store.
+    init(site message: String) { self.init(name: "", message: message) }
+
+    var text: String { name.isEmpty ? message : "\(name): \(message)" }
+}
+
+/// Where a promotion places a store.
+struct StorePlacement: FieldCodable, Equatable {
+    var name: String = ""
+    var nodes: [String] = []
+    /// Whether it will wait for hosts.
+    var isDeferred: Bool = false
+
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name)
+        try f.hidden(&nodes)
+        try f.hidden(&isDeferred)
+    }
+}
+
+/// The contents of a succession's record, by which a repeated command recognises its own work.
+struct SuccessionDetails: FieldCodable {
+    var clusterName: String = ""
+    var time: WallTime = WallTime(milliseconds: 0)
+    /// The other standby sites at that time.
+    var bystanders: [ClusterID] = []
+
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&clusterName)
+        try f.hidden(&time)
+        try f.hidden(&bystanders)
+    }
+}
+
 struct StandbyStatus: FieldCodable, Equatable {
     var clusterName: String = ""
     var memberCount: Int = 0
@@ -42,6 +77,7 @@ struct StandbyStatus: FieldCodable, Equatable {
     var hasSeenStop: Bool = false
     var positions: [StorePosition] = []
     var problems: [StoreProblem] = []
+    var placements: [StorePlacement] = []
     /// The other histories that may be current.
     var rivals: [HistoryID] = []
     /// No write before this time is missing.
@@ -58,6 +94,7 @@ struct StandbyStatus: FieldCodable, Equatable {
         try f.hidden(&hasSeenStop)
         try f.hidden(&positions)
         try f.hidden(&problems)
+        try f.hidden(&placements)
         try f.hidden(&rivals)
         try f.hidden(&completeUntil)
     }
@@ -75,7 +112,9 @@ struct PromotionCut: FieldCodable, Equatable {
     init(of reports: [StandbyStatus]) {
         let all: [String: [StorePosition]] = Dictionary(grouping: reports.flatMap(\.positions), by: \.name)
         positions = all.values.compactMap { $0.max { $0.index < $1.index } }.sorted { $0.name < $1.name }
-        let absent: [String] = reports.flatMap(\.problems).map(\.name).filter { all[$0] == nil }
+        let absent: [String] = reports.flatMap(\.problems).map(\.name).filter {
+            !$0.isEmpty && all[$0] == nil
+        }
         omitted = Set(absent.map { Namespace.split($0).namespace }).sorted()
     }
 

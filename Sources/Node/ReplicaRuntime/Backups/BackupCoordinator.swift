@@ -14,6 +14,8 @@ import Workers
 /// between.
 package final class BackupCoordinator: LoopComponent {
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
+    /// After a promotion, the elections of all groups go before their checkpoints and backups.
+    private static let promotionDelay: Instant.TimeAmount = .seconds(5)
 
     package let environment: NodeEnvironment
     let core: ReplicaCore
@@ -38,6 +40,8 @@ package final class BackupCoordinator: LoopComponent {
     private var hasStarted: Bool = false
     /// The histories that a standby site has taken over.
     package var supersededHistories: [HistoryID] = []
+    /// When a promoted replica writes the checkpoint that it has started without.
+    private var firstCheckpoint: Instant?
     private var seenRepairs: Int = 0
     private var auditFailures: (count: Int, reason: String) = (0, "")
     /// Whether the first backup still waits for the replica to catch up, and for the history ID that tags it.
@@ -72,6 +76,7 @@ package final class BackupCoordinator: LoopComponent {
         self.uploads = uploads
         self.reasonNotCurrent = reasonNotCurrent
         self.writer = writer
+        firstCheckpoint = environment.configuration.promotedStates.promotedAt.map { $0 + Self.promotionDelay }
         lag = BackupLagMonitor(services: services, uploads: uploads)
         branches = BranchProposer(services: services)
         scheduledFor = (environment.configuration.backups.version, core.keyspace.backupBranch?.id)
@@ -165,7 +170,8 @@ package final class BackupCoordinator: LoopComponent {
             copied: isIntact && !isOutdated ? incremental?.last : nil, lag: schedule == nil ? nil : lag.age)
         source.chain = core.keyspace.logChain
         source.historyStart = core.keyspace.backupBranch?.index ?? .zero
-        source.conflict = isOutdated ? nil : branches.failure
+        let pending: String? = branches.isFollowing ? "its new history has yet to begin" : nil
+        source.conflict = isOutdated ? nil : branches.failure ?? pending
         source.manifest = currentManifest
         source.manifest?.lockDelay = locks
         return source
@@ -304,6 +310,11 @@ package final class BackupCoordinator: LoopComponent {
         guard let next = schedule?.next, next <= now, var clock = schedule else { return }
         defer { schedule = clock }
         clock.next = now + .seconds(1)
+        if let due = firstCheckpoint {
+            guard due <= now else { return }
+            firstCheckpoint = nil
+            core.node.forceCheckpoint()
+        }
         checkLocation(&clock)
         updateManifest()
         manifest.recordLocks(of: core.keyspace, onlyIfPending: true)
