@@ -56,6 +56,10 @@ same "and a later namespace" v "$(get "$(url 6)/ns/later/kv/a")"
 same "a watch starts over" 410 "$(status "$(url 4)/watch?key=config&from=$revision")"
 same "the old holder's lock is not granted" 409 "$(status -X POST "$(url 4)/locks/deploy/acquire?ttl=5s")"
 check "revisions continue above the old ones" json_holds ".revision > $revision and $token > 0" < <(get -X PUT "$(url 4)/kv/config" -d new)
+end TERM 4
+start 4 "${BACKUPS[@]}" --standby --cluster-name second
+wait_ready
+check "a node that stops at once writes its checkpoints first" no_match "had no checkpoint" "$WORK/n4.log"
 check "repeating the command by name succeeds" says "is serving" parley promote "$WORK/b" --cluster-name second
 fill 4 second 20
 for i in 4 5 6; do end KILL "$i"; done

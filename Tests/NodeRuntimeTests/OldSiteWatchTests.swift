@@ -39,6 +39,8 @@ import Testing
         let records: Set<SiteRecord> = [.stopped(id, node: "a"), .stopping(id, node: "b")]
         #expect(verdict(interval: 1, records, lastSign: 100, now: 120) == nil)
         #expect(isUnsafe(verdict(interval: 1, records, lastSign: 100, now: 130)))
-        #expect(verdict(interval: 1, records.union([.stopped(id, node: "b")]), lastSign: 100, now: 101) == .stopped)
+        #expect(
+            verdict(interval: 1, records.union([.stopped(id, node: "b")]), lastSign: 100, now: 101)
+                == .stopped)
     }
 }

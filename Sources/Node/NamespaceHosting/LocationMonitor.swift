@@ -15,6 +15,8 @@ import Workers
 /// when a standby site has taken over.
 final class LocationMonitor: EnvironmentAccess {
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
+    /// How long the namespaces get to follow a branch, since until then they can't copy their last writes.
+    private static let branchDuration: Instant.TimeAmount = .seconds(5)
     private static let retryInterval: Instant.TimeAmount = .seconds(1)
 
     let environment: NodeEnvironment
@@ -26,6 +28,7 @@ final class LocationMonitor: EnvironmentAccess {
     private(set) var deadline: Instant = .zero
     private var isDeclared: Bool
     private var nextDeclaration: Instant = .zero
+    private var branch: (id: HistoryID?, settledAt: Instant)
     private var nextCheck: Instant = .zero
     private var running: (task: BackgroundTask<LocationIdentity.Check?>, version: Int)?
     /// The identity for which the last check was made; nil before level 6.
@@ -37,6 +40,7 @@ final class LocationMonitor: EnvironmentAccess {
         environment = root.environment
         self.root = root
         self.host = host
+        branch = (root.core.keyspace.backupBranch?.id, .zero)
         isDeclared = root.configuration.backups.own == nil && !root.configuration.backups.isOff
     }
 
@@ -52,6 +56,9 @@ final class LocationMonitor: EnvironmentAccess {
         declare()
         guard let plan = configuration.scheduledBackups else { return }
         configuration.backups.follow(state)
+        if state.backupBranch?.id != branch.id {
+            branch = (state.backupBranch?.id, now + Self.branchDuration)
+        }
         guard state.replicatesBackups, let history = state.backupHistory, let identity = state.historyID
         else {
             return deadline = min(
@@ -134,6 +141,7 @@ final class LocationMonitor: EnvironmentAccess {
 
     private func handle(_ check: LocationIdentity.Check, of plan: ScheduledBackups, _ identity: HistoryID) {
         guard Succession.find(among: check.records, of: identity) == nil else {
+            guard branch.settledAt <= now else { return nextCheck = min(nextCheck, branch.settledAt) }
             environment.restart = .superseded(identity)
             root.needsTurn = true
             return

@@ -21,7 +21,7 @@ struct Promote: ParsableCommand {
     @Option(
         help: ArgumentHelp("Confirm the standby's history, if several may be current.", valueName: "id"))
     var history: String?
-    @Flag(help: "Continue although files are missing or damaged. A namespace without files is left out.")
+    @Flag(help: "Continue although writes may be missing, or a namespace will not serve at once.")
     var allowLoss: Bool = false
 
     func run() throws {

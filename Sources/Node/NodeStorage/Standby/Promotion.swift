@@ -65,7 +65,7 @@ package struct Promotion {
             Clock.wallTime().milliseconds - last.details.time.milliseconds < Self.repetitionMilliseconds
         {
             throw BackupError(
-                "\(last.details.clusterName) has just been promoted: to promote another site in turn, name it "
+                "\(last.details.clusterName) has just been promoted: to promote another site, name it "
                     + "with --cluster-name")
         }
         guard let status = statuses.values.first(where: \.isLoaded) else { throw notLoaded(statuses) }
@@ -106,23 +106,23 @@ package struct Promotion {
     /// What to do about a successor that will never serve.
     static func abandoning(_ record: SiteRecord.Succession) -> String {
         "if that site is lost for good, delete \(SiteRecord.succession(record).name) and "
-            + "\(SiteRecord.cut(record.identity).name) in the location's directory \(SiteRecord.directory), and "
-            + "promote another standby, or use parley restore"
+            + "\(SiteRecord.cut(record.identity).name) in the location's directory "
+            + "\(SiteRecord.directory), and promote another standby, or use parley restore"
     }
 
-    /// Throws if a store would have no quorum among the running nodes.
+    /// Throws if a store would not serve at once.
     private func placementWarnings(_ placements: [StorePlacement], on running: Set<String>) throws -> [String]
     {
-        let short: [String] = placements.filter {
-            $0.nodes.count(where: running.contains) * 2 <= $0.nodes.count
+        let obstacles: [String] = placements.compactMap { store in
+            let absent: [String] = store.nodes.filter { !running.contains($0) }
+            if absent.count * 2 >= store.nodes.count {
+                return "\(store.name) can't serve without \(absent.joined(separator: ", "))"
+            }
+            return store.isDeferred
+                ? "\(store.name) needs the memory of hosts, which can only join later" : nil
         }
-        .map {
-            "\($0.name) can't serve without \($0.nodes.filter { !running.contains($0) }.joined(separator: ", "))"
-        }
-        if let first = short.first, !allowsLoss {
-            throw BackupError("\(first): start the standby's other nodes, or add --allow-loss")
-        }
-        return short + placements.filter(\.isDeferred).map { "\($0.name) serves once hosts have joined" }
+        guard let first = obstacles.first, !allowsLoss else { return obstacles }
+        throw BackupError("\(first); to promote the site all the same, add --allow-loss")
     }
 
     /// Returns the standby site, the status of its running nodes by name, and the other sites.

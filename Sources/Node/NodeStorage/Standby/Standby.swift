@@ -112,7 +112,7 @@ package final class Standby: Sendable {
             return try !directory.isMarked || seed(site, for: pending)
         }
         guard !directory.isInitialized else {
-            throw BackupError("the record of this site's promotion is missing")
+            throw BackupError("this node has no snapshot yet, so it needs the location of its promotion")
         }
         let start: Instant = Clock.now()
         if let pending, site.root != nil {

@@ -80,6 +80,7 @@ package final class BackupCoordinator: LoopComponent {
         lag = BackupLagMonitor(services: services, uploads: uploads)
         branches = BranchProposer(services: services)
         scheduledFor = (environment.configuration.backups.version, core.keyspace.backupBranch?.id)
+        environment.lacksCheckpoint = firstCheckpoint != nil
         makeSchedule(from: environment.startedAt)
     }
 
@@ -122,6 +123,7 @@ package final class BackupCoordinator: LoopComponent {
         lag.register(with: scheduler)
         scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
         scheduler.on(.timers) { [self] in
+            if environment.lacksCheckpoint { advanceFirstCheckpoint() }
             if core.isRemoved, !wasRemoved {
                 wasRemoved = true
                 flush()
@@ -134,6 +136,15 @@ package final class BackupCoordinator: LoopComponent {
             advanceFullBackup()
             advanceIncremental()
         }
+    }
+
+    private func advanceFirstCheckpoint() {
+        guard let due = firstCheckpoint else {
+            return environment.lacksCheckpoint = core.node.replica.isCheckpointing
+        }
+        guard due <= now || environment.isStopping else { return }
+        firstCheckpoint = nil
+        core.node.forceCheckpoint()
     }
 
     package var stats: [any DiagnosticCheck] {
@@ -310,11 +321,7 @@ package final class BackupCoordinator: LoopComponent {
         guard let next = schedule?.next, next <= now, var clock = schedule else { return }
         defer { schedule = clock }
         clock.next = now + .seconds(1)
-        if let due = firstCheckpoint {
-            guard due <= now else { return }
-            firstCheckpoint = nil
-            core.node.forceCheckpoint()
-        }
+        guard firstCheckpoint == nil else { return }
         checkLocation(&clock)
         updateManifest()
         manifest.recordLocks(of: core.keyspace, onlyIfPending: true)

@@ -67,7 +67,9 @@ package final class DrainCoordinator: LoopComponent {
         guard !isDrained else { return }
         if awaitsDownloads, !downloads.isEmpty, now < began + Self.downloadTimeout { return }
         isDrained =
-            isLate || hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty && areDependentsDrained()
+            isLate
+            || hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty && areDependentsDrained()
+                && !environment.lacksCheckpoint
     }
 
     /// Fails the requests that are still in flight, so that their clients know whether they can retry

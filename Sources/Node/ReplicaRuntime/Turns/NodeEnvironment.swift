@@ -58,6 +58,8 @@ import Store
     package var restart: Restart?
     /// Whether a move or a restore is still filling this replica, so that it is not meant to vote yet.
     package var isJoining: Bool = false
+    /// Whether a promoted replica has yet to write the checkpoint that it has started without.
+    var lacksCheckpoint: Bool = false
 
     package init(
         configuration: NodeConfiguration, memberList: MemberList, policy: ReplicaPolicy,
