@@ -24,9 +24,10 @@ private final class FailingDestination: BackupDestination {
 
     private let base: any BackupDestination
     private let fails: () -> Bool
+    private let onKept: () -> Void
 
-    init(_ base: any BackupDestination, fails: @escaping () -> Bool) {
-        (self.base, self.fails) = (base, fails)
+    init(_ base: any BackupDestination, fails: @escaping () -> Bool, onKept: @escaping () -> Void) {
+        (self.base, self.fails, self.onKept) = (base, fails, onKept)
     }
 
     func call<Value>(_ body: () throws -> Value) throws -> Value {
@@ -39,7 +40,12 @@ private final class FailingDestination: BackupDestination {
     var freeBytes: Int? { nil }
     func list() throws -> [String] { try call(base.list) }
     func create(_ name: String) throws -> any BackupUpload { Upload(try base.create(name), self) }
-    func remove(_ name: String) throws { try call { try base.remove(name) } }
+    func remove(_ name: String) throws {
+        do { try call { try base.remove(name) } } catch {
+            onKept()
+            throw error
+        }
+    }
     func removeUnfinished(where isSelected: (String) -> Bool) { base.removeUnfinished(where: isSelected) }
     func size(of name: String) -> Int { 0 }
 }
@@ -58,6 +64,10 @@ final class FailoverSite {
     private var isShared = false
     /// Whether the last listing has shown no other log. A real node counts the opposite as lag.
     private var isAudited = false
+    /// Until the cluster writes its next marker, a clone's history looks like that after a rollback.
+    private var awaitsMarker = false
+    /// An expired backup that could not be deleted lacks its incremental files, which `verify` reports.
+    private var hasExpiredGap = false
 
     init(seed: UInt64) throws {
         directory = try TemporaryDirectory()
@@ -66,7 +76,13 @@ final class FailoverSite {
         store = try ModelStore(
             Namespace.defaultName, history: HistoryID(random.next()), cluster: ClusterID(7), clock: clock,
             parent: nil)
-        store.wrap = { [unowned self] in FailingDestination($0) { self.pick(40) == 0 } }
+        store.wrap = { [unowned self] in
+            FailingDestination($0) {
+                self.pick(40) == 0
+            } onKept: {
+                self.hasExpiredGap = true
+            }
+        }
     }
 
     private func pick(_ bound: UInt64) -> UInt64 { random.next(below: bound) }
@@ -86,7 +102,7 @@ final class FailoverSite {
             clone.elect()
             for _ in 0..<pick(4) { put(on: clone) }
             try backUp(clone)
-            isShared = true
+            (isShared, awaitsMarker) = (true, true)
             clock.advance(by: 5_000)
         case 6: try promote()
         default: break
@@ -111,6 +127,7 @@ final class FailoverSite {
             try store.backUp(to: plan, isFull: pick(4) == 0)
             try BackupMarker(history: store.history, claims: [store.claim]).write(
                 to: store.wrap(plan.open()), node: "n1", isFinal: false)
+            if store === self.store { awaitsMarker = false }
         } catch is FailingDestination.Failure {}
         return isAudited
     }
@@ -148,7 +165,7 @@ final class FailoverSite {
         clock.advance(by: 5_000)
         put(on: old)
         try backUp(old)
-        if old.history != follower.history { isShared = true }
+        if old.history != follower.history { (isShared, awaitsMarker) = (true, true) }
     }
 
     /// Whenever the lag is 0 or the verification passes, a restore equals the model, or asks for the history.
@@ -164,16 +181,17 @@ final class FailoverSite {
         defer { try? file.write(bytes, at: 0) }
 
         let repository = BackupRepository(plan.target)
+        if awaitsMarker { repository.choice.required = [store.history] }
         var problems: [String] = []
         var end: WallTime?
         do {
             let others = try repository.verify { result in
                 problems += result.problems
-                if result.store.state == .current { end = result.store.spans.last?.upperBound }
+                if result.store.history == store.history { end = result.store.spans.last?.upperBound }
             }
             problems += others
         } catch { problems.append(error.message) }
-        #expect(problems.isEmpty || isCut || isShared, "\(problems)")
+        #expect(problems.isEmpty || isCut || isShared || hasExpiredGap, "\(problems)")
         guard problems.isEmpty || store.lag.isComplete else { return }
         var result = restore(from: repository)
         if case .failure(let error) = result, isShared, error.message.contains("--history"), !problems.isEmpty
@@ -183,7 +201,8 @@ final class FailoverSite {
         }
         switch result {
         case .failure(let error): #expect(isCut && !problems.isEmpty, "\(error)")
-        case .success(let keys) where store.lag.isComplete: #expect(keys == store.keys)
+        case .success(let keys) where store.lag.isComplete:
+            #expect(keys == store.keys, "\(store.history) in \(names)")
         case .success(let keys): #expect(store.keys(since: try #require(end).milliseconds).contains(keys))
         }
         restores += 1

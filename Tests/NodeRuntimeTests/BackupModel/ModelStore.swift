@@ -61,6 +61,7 @@ final class ModelStore {
     private var manifest = ManifestWriter()
     /// The last entry that was copied, and those after it.
     private var log: [Entry] = []
+    private var wholeLog: [Entry] = []
     private var base: BaseID?
 
     init(_ name: String, history: HistoryID, cluster: ClusterID, clock: ModelClock, parent: ModelStore?)
@@ -89,7 +90,7 @@ final class ModelStore {
         state = followed?.state ?? other.state
         term = state.appliedTerm
         versions = followed.map { [(other.clock.real, Self.keys(of: $0.state))] } ?? other.versions
-        log = other.log
+        (log, wholeLog) = (other.log, other.wholeLog)
         guard let followed else { return }
         state.beginNewHistory()
         apply(.act(IdentifyHistory { $0.id = followed.history }))
@@ -156,6 +157,7 @@ final class ModelStore {
     private func append(_ entry: Entry) {
         state.replay(entry)
         log.append(entry)
+        wholeLog.append(entry)
         lag.recordApplied(entry.index, asOf: .zero)
     }
 
@@ -179,7 +181,14 @@ final class ModelStore {
         manifest.update(
             try #require(BackupManifest(of: state, cluster: cluster, store: description, node: node)))
         try manifest.flush(to: destination)
-        if let base, log.count > 1 {
+        var resumed: BaseID?
+        if base == nil,
+            let start = BackupCoverage(try destination.list().compactMap { BackupFileName($0) }, for: owner)
+                .resumeIndex(logBase: .zero)
+        {
+            (log, resumed) = (wholeLog.filter { $0.index >= start }, .empty)
+        }
+        if let base = base ?? resumed, log.count > 1 {
             let origin = IncrementalFile.Origin(
                 writer: 1, history: history, base: base, previous: .init(log[0]))
             try IncrementalCopy(
