@@ -5,6 +5,7 @@ import itertools
 import json
 import os
 import re
+import signal
 import sys
 import threading
 import time
@@ -60,6 +61,9 @@ def measure(first, second, bucket, keys):
     lag = max(metric(second, node, "standby_lag_seconds") for node in second.nodes)
     assert writer.is_alive()
     killed = time.monotonic()
+    # Otherwise the last node could copy its writes while the others exit.
+    for node in first.nodes:
+        node.process.send_signal(signal.SIGSTOP)
     for node in first.nodes:
         first.kill(node)
     writer.join()
