@@ -1,5 +1,6 @@
 import Cryptography
 import Glibc
+import Platform
 import Primitives
 import Store
 import Testing
@@ -149,12 +150,21 @@ private final class LocationChecker {
         var problems: [String] = []
         let repository = try repository()
         repository.choice.preferred = [site.root.history]
-        let others = try repository.verify { problems += $0.problems }
+        var warnings: [String] = []
+        let others = try repository.verify { result in
+            problems += result.problems
+            warnings += result.warnings
+        }
         problems += others
         if isReadable, !site.hasLostFiles { #expect(problems == []) }
         for path in site.unreadable {
             let name = path.dropFirst(site.directory.path.count + 1)
-            #expect(problems.contains { $0.contains(name) }, "\(name) is not reported")
+            // A damaged list of recipients looks like a retired key, for which an ended history gets a note.
+            let isEncrypted = try Files.open(path, .read).read(at: 0, count: 4) == Array("age-".utf8)
+            let notes = warnings.filter { $0.contains(name) || $0.contains("and other files") }
+            #expect(
+                problems.contains { $0.contains(name) } || isEncrypted && !notes.isEmpty,
+                "\(name) is not reported")
         }
     }
 }

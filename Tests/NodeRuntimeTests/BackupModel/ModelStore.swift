@@ -61,6 +61,7 @@ final class ModelStore {
     private var manifest = ManifestWriter()
     /// The last entry that was copied, and those after it.
     private var log: [Entry] = []
+    private var seenHistories: [HistoryID] = []
     private var wholeLog: [Entry] = []
     private var base: BaseID?
 
@@ -119,8 +120,9 @@ final class ModelStore {
     /// Returns the file for which a replica would propose a new history.
     func foreignFile(in location: ScheduledBackups) throws -> BackupFileName? {
         _ = try wrap(try location.open()).list()
-        return try BackupAudit(of: plan(in: location), for: owner, manifest: nil).coverage
-            .foreignFile(to: state.logChain, at: state.appliedIndex)
+        let audit = try BackupAudit(of: plan(in: location), for: owner, manifest: nil)
+        seenHistories = hasBackup ? audit.otherHistories : []
+        return audit.coverage.foreignFile(to: state.logChain, at: state.appliedIndex)
     }
 
     /// Returns whether the store has accepted the reason.
@@ -130,6 +132,7 @@ final class ModelStore {
         (action.foreignIndex, action.foreignDigest) = (LogIndex(file?.last ?? 0), file?.digest)
         apply(.act(action))
         guard history == id else { return false }
+        seenHistories = []
         (base, manifest, lag) = (nil, ManifestWriter(), BackupLag(origin: .zero))
         lag.recordApplied(state.appliedIndex, asOf: .zero)
         return true
@@ -178,8 +181,10 @@ final class ModelStore {
     func backUp(to location: ScheduledBackups, isFull: Bool = false, audits: Bool = false) throws {
         let plan = plan(in: location)
         let destination = wrap(try plan.open())
-        manifest.update(
-            try #require(BackupManifest(of: state, cluster: cluster, store: description, node: node)))
+        var current = try #require(
+            BackupManifest(of: state, cluster: cluster, store: description, node: node))
+        current.seenHistories = seenHistories
+        manifest.update(current)
         try manifest.flush(to: destination)
         var resumed: BaseID?
         if base == nil,
