@@ -14,7 +14,15 @@ from pathlib import Path
 from fixture.cluster import ADMIN, SHARDED, Cluster
 from fixture.settings import Settings
 from fixture.waiting import wait_until
-from site_restore import COUNT_PATH, SHARDS, TIMEOUT_SECONDS, VALUE_BYTES, start_delay_proxy, wait_for_backups, write_keys
+from site_restore import (
+    COUNT_PATH,
+    SHARDS,
+    TIMEOUT_SECONDS,
+    VALUE_BYTES,
+    start_delay_proxy,
+    wait_for_backups,
+    write_keys,
+)
 
 WRITE_INTERVAL_SECONDS = 0.01
 BUSY_SECONDS = 10
@@ -23,7 +31,7 @@ BUSY_SECONDS = 10
 def metric(cluster, node, name):
     with contextlib.suppress(OSError):
         client = cluster.client(node, ADMIN)
-        match = re.search(rf"^parley_{name} (\S+)".encode(), client.get("/metrics").body, re.M)
+        match = re.search(rf"^parley_{name} (\S+)".encode(), client.get("/metrics").body, re.MULTILINE)
         client.close()
         return float(match[1]) if match else None
     return None

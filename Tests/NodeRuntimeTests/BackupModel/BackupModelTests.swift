@@ -151,19 +151,23 @@ private final class LocationChecker {
         let repository = try repository()
         repository.choice.preferred = [site.root.history]
         var warnings: [String] = []
+        var listed: [String] = []
         let others = try repository.verify { result in
             problems += result.problems
             warnings += result.warnings
+            listed.append("\(result.store.history ?? .zero)")
         }
         problems += others
         if isReadable, !site.hasLostFiles { #expect(problems == []) }
         for path in site.unreadable {
             let name = path.dropFirst(site.directory.path.count + 1)
-            // A damaged list of recipients looks like a retired key, for which an ended history gets a note.
+            // A damaged list of recipients looks like a retired key, for which an ended history gets a note,
+            // unless all its backups are gone.
             let isEncrypted = try Files.open(path, .read).read(at: 0, count: 4) == Array("age-".utf8)
             let notes = warnings.filter { $0.contains(name) || $0.contains("and other files") }
+            let isExcused = !notes.isEmpty || !listed.contains { name.contains($0) }
             #expect(
-                problems.contains { $0.contains(name) } || isEncrypted && !notes.isEmpty,
+                problems.contains { $0.contains(name) } || isEncrypted && isExcused,
                 "\(name) is not reported")
         }
     }
