@@ -109,6 +109,26 @@ import Testing
         try expect(ours, 4)
     }
 
+    @Test func `a damaged marker does not hide that the last file is missing`() throws {
+        try full(ours, 2)
+        try changes(ours, 3...4)
+        let header = try load().header
+        try mark(ours, 6, until: 60)
+        try damage("\(directory.path)/\(BackupMarker.name(of: HistoryID(9), node: ours.node))")
+        #expect(failure()?.message.contains("later writes may be missing") == true)
+        try expect(ours, 4, at: 4)
+
+        var state = ours.state(2)
+        let adjacent = try AdjacentFiles(after: header, of: ours.identity, named: nil, in: directory.path)
+        let error = #expect(throws: BackupReadError.self) {
+            _ = try adjacent.replay(on: &state, to: .latest, assumesIdle: false)
+        }
+        #expect(error?.message.contains("later writes may be missing") == true)
+
+        try mark(TestLog(label: "ours", writer: 2, identity: ours.identity, node: "n2"), 4, until: 9)
+        try expect(ours, 4)
+    }
+
     @Test func `a marker extends the span of an idle store, unless files are missing`() throws {
         try full(ours, 2)
         let last: String = try changes(ours, 3...5)

@@ -28,7 +28,7 @@ final class BackupFiles: Sendable {
     private let identities: [AgeIdentity]
     /// Reading is cancelled when the process uses more memory.
     private let maxMemory: Int?
-    /// The markers and manifests that the last scan of each directory could not get.
+    /// The markers and manifests that the last scan of each directory could not get or decode.
     private let unreadableRecords: Mutex<[String: [RecordFailure]]> = Mutex([:])
     private let snapshotHeaders: Mutex<[String: Outcome<CheckpointHeader>]> = Mutex([:])
 

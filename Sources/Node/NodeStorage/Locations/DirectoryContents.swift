@@ -36,9 +36,7 @@ struct DirectoryContents {
             try manifestNames.concurrentMap(limit: location.concurrency) {
                 try location.manifest(at: prefix + $0)
             }, named: manifestNames, at: prefix)
-        let unreadable: [RecordFailure] = failures[earlier.failures...].filter {
-            $0.error.kind == .unreadable
-        }
+        let unreadable: [RecordFailure] = failures[earlier.failures...].filter(\.mayBeCurrent)
         location.setUnreadableRecords(
             unreadable.map { $0.beside(Array(files[earlier.files...]), manifests) }, at: prefix)
     }

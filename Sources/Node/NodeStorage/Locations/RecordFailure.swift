@@ -24,6 +24,9 @@ struct RecordFailure: Sendable {
         isMarker = BackupMarker.isMarker(name)
     }
 
+    /// Whether the record may be the newest of its kind. One for a retired key is older than the others.
+    var mayBeCurrent: Bool { error.kind == .unreadable || error.kind == .damaged }
+
     /// Returns the failure with what the rest of its directory shows.
     func beside(_ files: [StoredFile], _ manifests: [BackupManifest]) -> RecordFailure {
         var failure: RecordFailure = self

@@ -78,11 +78,9 @@ struct AdjacentFiles {
             $0.history == history && $0.index.rawValue >= last
         }
         if time == .latest, !assumesIdle, !isConfirmed,
-            let failure = contents.failures.first(where: {
-                $0.history == history && $0.error.kind == .unreadable
-            })
+            let failure = contents.failures.first(where: { $0.history == history && $0.mayBeCurrent })
         {
-            throw BackupReadError(.unreadable, "\(failure.error), so later writes may be missing")
+            throw BackupReadError(failure.error.kind, "\(failure.error), so later writes may be missing")
         }
         if assumesIdle || time == .latest && !isLastMissing, !hasGap, fuller == nil {
             try replay.applyTail(to: &state)
