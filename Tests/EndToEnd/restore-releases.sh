@@ -26,6 +26,12 @@ for archive in "$fixtures"/*/backups.tar.xz; do
     if [ "$release" != 41f90cc ]; then
         same "$release: with its shards" 5 "$(restore | awk '/^namespace shop/ { sum += $3 } END { print sum }')"
     fi
+    check "$release: no empty cluster starts beside them" says "starts no empty one" timeout 60 "$PARLEY_BIN" serve \
+        --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" --cluster "$(cluster)" --backup-to "$backups"
+    rm -rf "$WORK/n1"
+    start_all --cluster-name later
+    wait_ready
+    end TERM 1
     start_all --backup-to "$backups" --backup-every 2s --cluster-name later
     wait_ready
     get -X PUT "$(url 1)/kv/other[1-5]" -d v >/dev/null
