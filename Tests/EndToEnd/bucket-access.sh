@@ -93,4 +93,6 @@ wait_ready
 for i in $(seq 12); do head -c 1000000 /dev/urandom | get -X PUT "$(url 1)/kv/$i" --data-binary @- >/dev/null; done
 has_large() { [ "$(get "$store/_object/$(get "$store/_keys" | grep '^large/.*\.parley$' | tail -1)" | wc -c)" -gt 12000000 ]; }
 check "an encrypted backup has parts of one size" within 90 has_large
+# The slow part may belong to an incremental file, which the full backup does not wait for.
+within 60 at_least 1 "^slow upload"
 same "a part that drains slowly is not taken for a silent one" 1 "$(count "^slow upload answered")"
