@@ -52,7 +52,9 @@ extension BackupRepository {
                     result: VerifiedHistory(store: store), location: index.files)
                 let history: BackupHistory? = histories.first { $0.id == store.history }
                 try verifier.verify(history)
-                if store.state == .current, let error = history.flatMap(index.files.recordHidingEnd),
+                let isChosen: Bool =
+                    store.state == .current || choice.required.contains { $0 == store.history }
+                if isChosen, let error = history.flatMap(index.files.recordHidingEnd),
                     !problems.contains(error.message)
                 {
                     problems.append(error.message)
