@@ -85,9 +85,10 @@ gone() { [ "$(curl -s -o /dev/null -w '%{http_code}' "$1")" = 404 ]; }
 lock_held() {
     local C
     curl -sN -X POST "$P/locks/$K/acquire?owner=$USER&wait=1h&hold&on_disconnect=revoke" >"$K.got" & C=$!; until [ -s "$K.got" ]; do sleep .1; done
-    jq_is .holder.owner "$Q/locks/$K" me || return 1
-    end_job "$C"
-    soon jq_is .held "$Q/locks/$K" false
+    jq_is .holder.owner "$Q/locks/$K" me && end_job "$C" && soon jq_is .held "$Q/locks/$K" false && return
+    cat "$K.got"
+    curl -s -m 5 "$Q/locks/$K"
+    return 1
 }
 lock_fences() {
     local T
