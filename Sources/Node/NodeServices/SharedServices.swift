@@ -32,7 +32,7 @@ package struct SharedServices {
     package let auditFile: AuditFile?
     package let diskDelay: InjectedDiskDelay?
     /// Distinguishes this run of the node from earlier ones.
-    package let processID: UInt64 = UInt64(clamping: Clock.wallMicroseconds())
+    package let processID: UInt64
     /// The server's TLS certificates; nil without TLS.
     package var serverSecrets: TLSCredentials?
     /// The certificates for connections to peers.
@@ -46,6 +46,7 @@ package struct SharedServices {
         transport: some ClientTransport & ConnectionAccounting, gate: ConnectionAdmission,
         socket: consuming UDPSocket, auditFile: AuditFile?
     ) throws(SystemError) {
+        processID = ProcessNumber.next(in: configuration.dataDirectory)
         workers = try NodeWorkers(configuration)
         let main: MainLoopServices = MainLoopServices(
             configuration, memberList: memberList, socket: socket, processID: processID,
