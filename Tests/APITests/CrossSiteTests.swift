@@ -37,8 +37,9 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
                 "/leases/{id}/hold", "/inbox/{participant}", "/inbox/{participant}/stream", "/snapshots/{id}",
                 "/verify",
             ])
-        // Cross-check against the permissions in the route table.
-        for entry in RouteEntry.all where entry.method == .get {
+        // Cross-check against the permissions in the route table. A subscriber's reads move no cursor.
+        let reads = ["readSubscription", "watchSubscription"]
+        for entry in RouteEntry.all where entry.method == .get && !reads.contains(entry.name) {
             guard case .permission(let permission, _, _) = entry.authorization,
                 permission == .write || permission == .acquire
             else {

@@ -153,7 +153,8 @@ struct Fixture {
         case .stream(var response, var lines):
             while let part = lines.next(atLeast: 64) { response.body += part }
             return response
-        case .watch(let head, _), .lockWatch(let head, _), .service(let head, _): return head
+        case .watch(let head, _), .lockWatch(let head, _), .service(let head, _), .topic(let head, _):
+            return head
         }
     }
 

@@ -155,6 +155,12 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (QueueStats(name: "q", count: 80, limit: 100, growth: nil), [.queueFull]),
         (QueueStats(name: "q", count: 500, limit: 9_999, growth: (100, .seconds(19))), []),
         (QueueStats(name: "q", count: 500, limit: 9_999, growth: (100, minute)), [.queueGrows]),
+        (SubscriberStats(topic: "t", name: "s", lag: 9, oldest: ago(minute), hasGap: false), []),
+        (SubscriberStats(topic: "t", name: "s", lag: 0, oldest: nil, hasGap: true), [.subscriberBehind]),
+        (
+            SubscriberStats(topic: "t", name: "s", lag: 1, oldest: ago(.seconds(600)), hasGap: false),
+            [.subscriberBehind]
+        ),
         (tasks(2, completed: 0), []), (tasks(3, completed: 13), []), (tasks(3, completed: 2), [.tasksFail]),
         (ScheduleStats(name: "s", due: ago(.seconds(29)), task: nil), []),
         (ScheduleStats(name: "s", due: ago(minute), task: "t-1"), [.scheduleLate]),

@@ -115,6 +115,25 @@ def queues():
     call("GET /queues/missing", status=[404])
 
 
+def topics():
+    call("PUT /topics/s", {"max_bytes": 1024})
+    call("PUT /topics/s/subscribers/a")
+    for _ in range(10):
+        call("POST /topics/s", b"\xff")
+    offset = call("POST /topics/s/request?wait=0s", b"ping", [202])["offset"]
+    call(f"GET /topics/s/reply?offset={offset}", status=[202])
+    for status in (201, 200):
+        call(f"POST /topics/s/reply?offset={offset}", b"pong", [status])
+    call(f"GET /topics/s/reply?offset={offset}")
+    call("GET /topics/s/subscribers")
+    page = call("GET /topics/s/subscribers/a/messages")
+    advance = {"topic": "s", "subscriber": "a", "after": page["after"], "offset": page["offset"]}
+    for status in (200, 409):
+        call("POST /txn", {"then": [{"advance": advance}, {"publish": {"topic": "s", "body": "x"}}]}, [status])
+    call("GET /topics/s/subscribers/missing", status=[404])
+    call("GET /topics/missing", status=[404])
+
+
 def tasks():
     call("PUT /workers/s?labels=gpu")
     call("PUT /workers/held?ttl=1s&hold")
@@ -349,7 +368,7 @@ def joining() -> None:
 def main():
     try:
         steps = (examples, keys, locks, queues, tasks, jobs, groups_and_barriers, messages, cluster, namespaces)
-        for step in (*steps, services, users, identities, joining):
+        for step in (*steps, topics, services, users, identities, joining):
             step()
     finally:
         for failure in dict.fromkeys(call.failures):

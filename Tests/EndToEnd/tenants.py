@@ -17,7 +17,7 @@ PORT, ADMIN = int(sys.argv[1]), sys.argv[2]
 NAME, VALUE = "zqname", "zqvalue"
 KINDS = [
     "kv", "locks", "elections", "semaphores", "queues", "barriers", "groups", "tasks", "workers", "schedules",
-    "participants", "events", "services",
+    "participants", "events", "services", "topics",
 ]
 ACTIONS = ["read", "write", "watch", "acquire"]
 OWN = "own"
@@ -100,6 +100,8 @@ def fill(token):
     do("POST", f"/queues/{NAME}?dedupe=d1", VALUE)
     do("POST", f"/queues/{NAME}", VALUE)
     receipt = call(token, "POST", f"/queues/{NAME}/receive")[1]["Parley-Receipt"]
+    do("PUT", f"/topics/{NAME}/subscribers/{NAME}")
+    do("POST", f"/topics/{NAME}/reply?offset={do('POST', f'/topics/{NAME}/request?wait=0s', VALUE)['offset']}", VALUE)
     do("PUT", f"/barriers/{NAME}?parties=2")
     do("PUT", f"/services/{NAME}/{NAME}", {"address": VALUE, "port": 80, "tags": [VALUE], "check": {"ttl_ms": 3600000}})
     do("PUT", f"/groups/{NAME}?partitions=2")
@@ -147,6 +149,7 @@ def fill(token):
     views = [f"/{kind}/{NAME}" for kind in KINDS if kind not in ("tasks", "workers", "events")]
     views += [f"/kv?prefix={NAME}", f"/queues/{NAME}/peek", "/workers", f"/tasks?kind={NAME}", f"/jobs/{job}"]
     views += [f"/participants/{NAME}/state", f"/events?topic={NAME}", f"/events/{event}", f"/auth/tokens/{made}"]
+    views += [f"/topics/{NAME}/messages", f"/topics/{NAME}/subscribers"]
     views += [f"/leases/{it}?keys" for it in leases] + [f"/messages/{it}" for it in messages]
     views += [f"/requests/{it}" for it in requests] + [f"/transitions?wait=0s&subject={NAME}"]
     return paths, parameters, views
@@ -240,6 +243,7 @@ def probe_bodies(token, paths, parameters):
     steps = [{"get": {"key": NAME}}, {"get": {"prefix": NAME}}, {"delete": {"prefix": NAME}}]
     steps += [{"put": {"key": OWN, "value": "1", "lease": lease}} for lease in paths["leases"]]
     steps += [{"ack": {"queue": queue, "receipt": parameters["receipt"][0]}} for queue in (NAME, OWN)]
+    steps += [{"publish": {"topic": NAME, "body": "x"}}, {"advance": {"topic": NAME, "subscriber": NAME, "offset": 1}}]
     bodies = [("/txn", {"then": [step]}) for step in steps]
     conditions = [{"key": NAME, "value": "x"}, {"lock": NAME, "token": 1}]
     conditions += [{"lease": lease, "exists": True} for lease in paths["leases"]]

@@ -53,7 +53,8 @@ import Testing
                 "job done <result>", "job fail <reason>", "task complete <result>", "task fail <reason>",
                 "task heartbeat <progress>", "service heartbeat --note", "service maintenance --reason",
                 "ns create --leader-zone", "ns set --leader-zone", "list --prefix", "count --prefix",
-                "watch --prefix", "export --prefix", "diff --prefix",
+                "watch --prefix", "export --prefix", "diff --prefix", "topic publish <body>",
+                "topic request <body>", "topic reply <body>",
             ])
     }
 

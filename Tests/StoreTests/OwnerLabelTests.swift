@@ -86,7 +86,7 @@ import Testing
     @Test func `an adoption waits for the upgrade, and a plain update does not`() {
         let old: Keyspace = Keyspace(level: .oldestServed)
         let update: Store.Operation? = old.withoutUnsupportedLabels(put("r", owner: nil, from: ""))
-        #expect(update.map(old.lacksSupport) == false)
+        #expect(update.map(old.lacksSupport(forSettingsIn:)) == false)
         #expect(old.withoutUnsupportedLabels(put("r", owner: "b", from: "")) == nil)
         #expect(old.lacksSupport(forSettingsIn: put("r", owner: "b", from: "")))
     }

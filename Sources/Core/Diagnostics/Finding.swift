@@ -74,6 +74,7 @@ package struct Finding: Sendable, Equatable {
         case serviceDown = "service_down"
         case queueFull = "queue_full"
         case queueGrows = "queue_grows"
+        case subscriberBehind = "subscriber_behind"
         case tasksFail = "tasks_fail"
         case scheduleLate = "schedule_late"
         case locksDelayed = "locks_delayed"

@@ -50,6 +50,7 @@ package struct MemoryStats: DiagnosticCheck {
             "namespaces": "curl '\(url)/ns'  # then delete data, or move replicas to other nodes",
             "jobs": "curl '\(url)/jobs'  # then finish or cancel jobs",
             "queues": "curl '\(url)/queues'  # then consume, purge or delete queues",
+            "topics": "curl '\(url)/topics'  # then lower their max_bytes, or delete topics",
             "services": "curl '\(url)/services'  # then deregister unused instances",
             "logged_messages": "curl '\(url)/participants'  # then empty their inboxes",
         ]

@@ -62,8 +62,9 @@ package enum StreamTopic: Hashable {
     /// A lock or an election, identified by its row key in the replicated state.
     case lock(RowKey)
     case service(RowKey)
+    case topic(RowKey)
 
-    package enum Kind { case events, transitions, audit, inbox, lock, service }
+    package enum Kind { case events, transitions, audit, inbox, lock, service, topic }
 
     package var kind: Kind {
         switch self {
@@ -73,6 +74,7 @@ package enum StreamTopic: Hashable {
         case .inbox: .inbox
         case .lock: .lock
         case .service: .service
+        case .topic: .topic
         }
     }
 }

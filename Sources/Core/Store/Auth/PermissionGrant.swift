@@ -31,6 +31,8 @@ public enum ResourceKind: UInt8, StringEnumValue {
     case auth = 17
     /// Services with their instances and checks. A grant selects them by name, in lower case.
     case services = 18
+    /// Topics with their subscribers; from level 6.
+    case topics = 19
 
     /// Whether resources of this kind have individual names.
     package var hasNames: Bool {

@@ -8,7 +8,7 @@ package enum LeaseTraffic {
 
     private static let unconditional: Set<ActionCode> = [
         RenewLease.code, RevokeLease.code, RenewLock.code, ReleaseLock.code, LeaveBarrier.code,
-        ExtendMessage.code, AcknowledgeMessage.code, RequeueMessage.code,
+        ExtendMessage.code, AcknowledgeMessage.code, RequeueMessage.code, AcknowledgeOffset.code,
         HeartbeatTask.code, ReportTaskProgress.code, CompleteTask.code, FailTask.code, ReleaseTask.code,
         HeartbeatPart.code, CompletePart.code, FailPart.code, ReleasePart.code,
         SyncGroup.code, LeaveGroup.code, ReleaseMembership.code, RemoveWorker.code, RemoveParticipant.code,

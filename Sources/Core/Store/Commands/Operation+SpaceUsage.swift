@@ -31,6 +31,7 @@ extension Transaction {
             switch step {
             case .put, .increment, .enqueue, .leasedPut: true
             case .delete, .deleteRange, .get, .list, .acknowledge: false
+            case .topic(let step): step.storedBytes > 0
             case .transaction(let nested): nested.consumesSpace
             }
         }

@@ -1,5 +1,5 @@
 extension Operation {
-    /// Returns the operation with a `traceparent` on each task and queue message that it adds.
+    /// Returns the operation with a `traceparent` on each task and message that it adds.
     package func storing(traceparent: String) -> Operation {
         if case .transaction(let transaction) = self { return .transaction(transaction.storing(traceparent)) }
         switch action {
@@ -12,6 +12,12 @@ extension Operation {
         case var enqueue as Enqueue:
             enqueue.message.traceparent = traceparent
             return .act(enqueue)
+        case var publish as Publish:
+            publish.traceparent = traceparent
+            return .act(publish)
+        case var request as PublishRequest:
+            request.message.traceparent = traceparent
+            return .act(request)
         default: return self
         }
     }
@@ -24,6 +30,10 @@ extension Transaction {
             case .enqueue(let queue, var message):
                 message.traceparent = traceparent
                 return .enqueue(queue: queue, message)
+            case .topic(let change):
+                guard case .publish(var publish) = change.change else { return step }
+                publish.traceparent = traceparent
+                return .topic(TopicStep(.publish(publish)))
             case .transaction(let nested): return .transaction(nested.storing(traceparent))
             default: return step
             }

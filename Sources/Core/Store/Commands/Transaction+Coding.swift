@@ -8,7 +8,7 @@ import Primitives
 //                kind (6 lease of a key, 7 lease, 8 held), comparison (0 expected, 1 negated),
 //                key and id, id (sized), or fence
 //   step:        kind (1 put, 2 delete, 3 delete range, 4 increment, 5 get, 6 list, 7 transaction,
-//                8 enqueue, 9 acknowledge, 10 put with a lease), fields
+//                8 enqueue, 9 acknowledge, 10 put with a lease, 11 topic), fields
 
 /// The steps, conditions and nesting depth still allowed while a transaction is decoded.
 private struct Budget {
@@ -35,7 +35,7 @@ extension Transaction {
             case .transaction(let nested): if !nested.fits(&budget) { return false }
             case .list(_, let limit): if limit < 1 || limit > Transaction.maxListCount { return false }
             case .leasedPut(let key, _, _, _): if key.count > Limits.leasedKeyBytes { return false }
-            case .put, .delete, .deleteRange, .increment, .get, .enqueue, .acknowledge: break
+            case .put, .delete, .deleteRange, .increment, .get, .enqueue, .acknowledge, .topic: break
             }
         }
         budget.depth += 1
@@ -52,6 +52,7 @@ extension Transaction {
             case .leasedPut(let key, let value, _, _): sum + key.count + value.count + 128
             case .transaction(let nested): sum + nested.payloadSize
             case .enqueue(_, let message): sum + message.body.count + 64
+            case .topic(let step): sum + step.payloadSize
             case .delete, .deleteRange, .increment, .get, .list, .acknowledge: sum + 64
             }
         }
@@ -144,6 +145,11 @@ extension Transaction {
             try rest.expectEnd()
             guard key.count <= Limits.leasedKeyBytes else { throw .malformed }
             return .leasedPut(key: key, value: value, returnPrevious: returnPrevious, lease: lease)
+        case 11:
+            var rest = unsafe ByteReader([UInt8](try reader.sized(upTo: Limits.messageBytes + 1024)))
+            let step: TopicStep = try rest.next()
+            try rest.expectEnd()
+            return .topic(step)
         default: throw .malformed
         }
     }
@@ -189,6 +195,11 @@ extension Transaction.Step {
             rest.string(queue)
             receipt.encode(into: &rest)
             writer.byte(9)
+            writer.sized(rest.bytes)
+        case .topic(let step):
+            var rest = ByteWriter(capacity: step.payloadSize)
+            step.encode(into: &rest)
+            writer.byte(11)
             writer.sized(rest.bytes)
         case .leasedPut(let key, let value, let returnPrevious, let lease):
             writer.byte(10)

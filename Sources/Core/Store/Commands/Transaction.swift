@@ -85,6 +85,8 @@ public struct Transaction: Sendable, Equatable {
         case enqueue(queue: String, NewMessage)
         /// Acknowledges a queue message.
         case acknowledge(queue: String, Receipt)
+        /// Publishes a message, or acknowledges those of a subscriber.
+        case topic(TopicStep)
         /// Writes a value and attaches its key to a lease. The key is limited to ``Limits/leasedKeyBytes``
         /// bytes.
         case leasedPut(key: [UInt8], value: [UInt8], returnPrevious: Bool, lease: LeaseChoice)
@@ -96,7 +98,7 @@ public struct Transaction: Sendable, Equatable {
                 .leasedPut(let key, _, _, _):
                 .only(key)
             case .deleteRange(let range): range
-            case .get, .list, .transaction, .enqueue, .acknowledge: nil
+            case .get, .list, .transaction, .enqueue, .acknowledge, .topic: nil
             }
         }
     }
@@ -117,7 +119,7 @@ public struct Transaction: Sendable, Equatable {
         (then + (otherwise ?? [])).allSatisfy { step in
             switch step {
             case .get, .list: true
-            case .put, .delete, .deleteRange, .increment, .enqueue, .acknowledge, .leasedPut: false
+            case .put, .delete, .deleteRange, .increment, .enqueue, .acknowledge, .topic, .leasedPut: false
             case .transaction(let nested): nested.isReadOnly
             }
         }
@@ -236,6 +238,8 @@ public enum StepRejection: Sendable, Equatable {
     case overflow
     /// A queue operation was rejected.
     case queue(QueueRejection)
+    /// An operation on a topic was rejected.
+    case topic(TopicRejection)
     /// The store has no space for more messages or leases.
     case full
     /// There is no lease with this id.

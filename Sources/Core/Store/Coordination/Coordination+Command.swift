@@ -4,8 +4,8 @@ public import Primitives
 // command family, and the family's own encoding follows.
 //
 // Families: 1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 and 9 announcements, 8 tasks,
-// 10 locks, 11 participants, 12 groups, 13 jobs, 49 conditions, 50 history retention, 51 format level,
-// 52 members, 53 users.
+// 10 locks, 11 participants, 12 groups, 13 jobs, 17 topics, 49 conditions, 50 history retention,
+// 51 format level, 52 members, 53 users.
 
 /// A command on state other than keys and values. Indirect, so that it does not increase the size of every
 /// put.
@@ -143,6 +143,8 @@ public enum CoordinationRejection: Sendable, Equatable {
     case outcomeEvicted
     /// A queue command was rejected.
     case queue(QueueRejection)
+    /// A command on a topic was rejected.
+    case topic(TopicRejection)
     /// A barrier command was rejected.
     case barrier(BarrierRejection)
     /// A lock, election or semaphore command was rejected.
@@ -222,6 +224,7 @@ extension Keyspace {
                 case .restoreDelay(let row): endDelays(in: [row])
                 case .outcomes: coordination.endOutcomeHour()
                 case .queue(let timer): coordination.fire(timer, at: lastTime)
+                case .sequence(let timer): coordination.fire(timer)
                 case .barrier(let timer): coordination.fire(timer)
                 case .task(let timer): fire(timer)
                 case .schedules: fireSchedules()

@@ -20,6 +20,8 @@ extension Coordination {
                 "queue_messages_handed_out", "Messages delivered to a consumer and not yet acknowledged.",
                 .inFlightMessage
             ),
+            ("topics", "Topics.", .topic), ("subscribers", "Subscribers of topics.", .cursor),
+            ("retained_messages", "Messages that topics retain.", .sequenceMessage),
             ("barriers", "Barriers.", .barrier), ("schedules", "Schedules.", .schedule),
             ("workers", "Registered workers.", .worker),
             ("services", "Services that have instances.", .service),

@@ -4,7 +4,7 @@
 package struct OwnerLabel: FieldCodable, Equatable {
     /// The kinds whose deletion removes the label.
     package static let kinds: [Setting.Kind] = [
-        .user, .role, .limits, .quota, .schedule, .issuer, .binding, .namespace, .queue,
+        .user, .role, .limits, .quota, .schedule, .issuer, .binding, .namespace, .queue, .topic,
     ]
 
     /// Stands for the absence of a label in a request.
@@ -81,6 +81,7 @@ extension Keyspace {
                 switch kind {
                 case .schedule: .schedules
                 case .queue: .queues
+                case .topic: .topics
                 case .namespace: .cluster
                 default: .auth
                 }

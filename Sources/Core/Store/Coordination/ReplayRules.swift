@@ -68,6 +68,10 @@ package struct ReplayRules: Sendable {
     /// A holder that is replaced or evicted by another client's request has its TTL to stop.
     var revokesGracefully: Bool { level >= 6 }
 
+    // MARK: Messages
+
+    var hasTopics: Bool { level >= 6 }
+
     // MARK: Services
 
     var propagatesHostHealth: Bool { level >= 4 }

@@ -166,6 +166,15 @@ public enum RowKind: UInt8, Sendable {
     /// The message count and size of a replicated inbox, keyed by inbox name.
     case loggedInbox = 82
 
+    /// A topic, keyed by name. This and the next three kinds exist from level 6.
+    case topic = 83
+    /// A message of a sequence, keyed by the sequence's ID and the offset.
+    case sequenceMessage = 84
+    /// A reader's position, keyed by the sequence's ID and the reader's name.
+    case cursor = 85
+    /// The reply to a message, keyed like it.
+    case reply = 86
+
     /// A group whose members share partitions, keyed by name.
     case group = 90
     /// A group's partition assignments, keyed by group name.

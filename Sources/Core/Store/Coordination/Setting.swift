@@ -6,7 +6,7 @@ package struct Setting: FieldCodable, Equatable {
     package enum Kind: UInt8, StringEnumValue {
         case user = 1
         case role, limits, quota, namespace, queue, schedule, semaphore, barrier, group
-        case authentication, compaction, placement, issuer, binding
+        case authentication, compaction, placement, issuer, binding, topic
     }
 
     package var kind: Kind = .user
@@ -100,6 +100,7 @@ extension Keyspace {
             let shards: [Namespace] = shards(of: name)
             return shards.isEmpty ? nil : shards.flatMap(Self.values(ofShard:))
         case .queue: return queue(name).map { [$0.settings] }
+        case .topic: return topic(name).map { [$0.retention] }
         case .schedule:
             guard let plan = schedule(name)?.plan else { return nil }
             return [plan.times, plan.task, plan.skipsOverlap, plan.zone?.name ?? ""]

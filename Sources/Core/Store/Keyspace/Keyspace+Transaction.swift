@@ -59,7 +59,7 @@ extension Keyspace {
             do { try checkLockDelay(ofConditionalPut: key, lease: lease) } catch { return .rejected(error) }
         }
         if hasStorageLimits, let rejection = quotaRejection(of: choice.steps) { return .rejected(rejection) }
-        if let (index, rejection) = queueRejection(of: choice.steps) {
+        if let (index, rejection) = queueRejection(of: choice.steps) ?? topicRejection(of: choice.steps) {
             return .rejected(.transaction(.step(at: choice.paths[index], rejection)))
         }
         var results = [TransactionOutcome.Result?](repeating: nil, count: choice.steps.count)
@@ -185,7 +185,7 @@ extension Keyspace {
         var isChanged = false
         var needsCopy = steps.contains { step in
             if step.written != nil { hasWritten = true }
-            return hasWritten && step.written == nil && !step.isQueueStep
+            return hasWritten && step.written == nil && !step.isAboutMessages
         }
         if isPlanted(.readsMissOwnWrites) { needsCopy = false }
         var remaining = Transaction.maxReadBytes
@@ -199,7 +199,7 @@ extension Keyspace {
                 guard case .success(let page) = scratch.range(range, limit: limit) else { return false }
                 remaining -= page.rows.reduce(0) { $0 + $1.key.count + $1.valueCount }
                 if remaining >= 0 { results[index] = .items(page.items, more: page.more) }
-            case .enqueue, .acknowledge: break
+            case .enqueue, .acknowledge, .topic: break
             default:
                 if needsCopy { _ = scratch.apply(steps[index], base: revision, &isChanged) }
             }
@@ -230,10 +230,11 @@ extension Keyspace {
         }
     }
 
-    /// Executes the steps that change keys or queues.
+    /// Executes the steps that change keys, queues or topics.
     mutating func write(_ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]) {
         writeKeys(steps) { results[$0] = .wrote($1) }
         applyQueueSteps(steps, into: &results)
+        applyTopicSteps(steps, into: &results)
         // A deletion that matched no key must report the same revision as the transaction's other writes.
         for index in steps.indices {
             guard case .wrote(.deleted(0, _, _)) = results[index] else { continue }
@@ -274,7 +275,7 @@ extension Keyspace {
                         PutView(key: key, value: value), under: id, returnPrevious: returnPrevious)
                 }
             }
-        case .get, .list, .transaction, .enqueue, .acknowledge:
+        case .get, .list, .transaction, .enqueue, .acknowledge, .topic:
             preconditionFailure("expected a transaction step that writes keys, but got \(step)")
         }
         if revision > base { isChanged = true }

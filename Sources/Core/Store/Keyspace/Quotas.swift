@@ -221,6 +221,7 @@ extension Keyspace {
             // The space that a range deletion frees is not credited, because the range may be too large to
             // scan.
             case .deleteRange, .get, .list, .transaction, .acknowledge: break
+            case .topic(let step): growth.total += step.storedBytes
             case .enqueue(_, let message):
                 growth.total += message.body.count + RowFootprint.rowOverhead
                 growth.total += message.traceparent?.utf8.count ?? 0

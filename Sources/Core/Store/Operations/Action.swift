@@ -167,7 +167,7 @@ enum ActionTable {
         [TrimRequestOutcomes.self],
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
-        ServiceActions.all, [GrantGrace.self, RenewWaiters.self, SuspendWaiter.self],
+        TopicActions.all, ServiceActions.all, [GrantGrace.self, RenewWaiters.self, SuspendWaiter.self],
         NamespaceActions.all,
         IdentityActions.all,
         [AccessTransaction.self],

@@ -2,7 +2,7 @@ import Primitives
 
 /// A category of a node's memory usage. The raw values appear in metrics and diagnostics.
 package enum MemoryCategory: String, CaseIterable, Sendable {
-    case keys, history, tasks, jobs, queues, services
+    case keys, history, tasks, jobs, queues, topics, services
     case finishedTasks = "finished_tasks"
     case finishedJobs = "finished_jobs"
     case loggedMessages = "logged_messages"
@@ -40,6 +40,7 @@ package struct MemoryUsage: Sendable, Equatable {
 struct RowFootprint: Sendable, Equatable {
     enum Group: Int, CaseIterable {
         case idempotencyRecords, evictedKeys, tasks, jobs, queues, loggedMessages, services, access, other
+        case topics
     }
 
     /// The overhead of a row besides its key and value: record header, allocator and map slot. Eviction
@@ -72,6 +73,7 @@ struct RowFootprint: Sendable, Equatable {
         case .queue, .queueBatch, .message, .messageBody, .readyMessage, .messageID, .dedupeOrder,
             .inFlightMessage:
             return .queues
+        case .topic, .sequenceMessage, .cursor, .reply: return .topics
         case .loggedMessage, .loggedInbox: return .loggedMessages
         case .service, .serviceInstance, .serviceTag, .instanceByID, .instanceByCheck, .instanceByNode:
             return .services
@@ -104,6 +106,7 @@ extension Keyspace {
         usage[.finishedJobs] = min(coordination.jobCounts.finishedMemory, rows[.jobs])
         usage[.jobs] = rows[.jobs] - usage[.finishedJobs]
         usage[.queues] = rows[.queues]
+        usage[.topics] = rows[.topics]
         usage[.services] = rows[.services]
         usage[.loggedMessages] = rows[.loggedMessages]
         usage[.idempotencyRecords] = rows[.idempotencyRecords]

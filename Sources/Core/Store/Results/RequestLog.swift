@@ -215,6 +215,7 @@ extension CoordinationRejection {
         case .leaseExists, .outcomeEvicted: .conflict
         case .full: .full
         case .queue(let rejection): rejection.status
+        case .topic(let rejection): rejection.status
         case .barrier(let rejection): rejection.status
         case .service(let rejection): rejection.status
         case .task(let rejection): rejection.status

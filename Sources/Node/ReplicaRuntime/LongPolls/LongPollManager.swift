@@ -124,6 +124,7 @@ package final class LongPollManager: LoopComponent {
         switch waiter.cause {
         case .change(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
         case .retry(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
+        case .reply: onDue(waiter, true)
         case .completion(let request, let plan, _):
             // The outcome is unknown, because the majority may have granted the request meanwhile.
             responder.reject(handle, .outcomeUnknown, plan.traits, detail: outage.detail, requestID: request)

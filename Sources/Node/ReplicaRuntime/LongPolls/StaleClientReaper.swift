@@ -61,7 +61,7 @@ final class StaleClientReaper: LoopComponent {
         // Event and inbox streams work without a quorum, so they are ended only if this node is removed or
         // out of service.
         let kinds: [StreamTopic.Kind] =
-            [.lock, .service] + (staleness.permanentOutage == nil ? [] : [.events, .inbox])
+            [.lock, .service, .topic] + (staleness.permanentOutage == nil ? [] : [.events, .inbox])
         for (handle, format) in streams.all(of: kinds) {
             guard let outage = staleness.outage(maxLag: staleness.maxLag(on: handle)) else { continue }
             streams.remove(handle)
@@ -86,7 +86,7 @@ extension Waiter.Cause {
     /// Whether the request waits for a change of replicated state, with no short timeout of its own.
     fileprivate var needsCurrentState: Bool {
         switch self {
-        case .change, .retry, .completion: true
+        case .change, .retry, .completion, .reply: true
         case .revision, .transition, .message, .snapshot, .delivery, .backup, .transfer: false
         }
     }

@@ -14,6 +14,7 @@ package final class StreamManager: LoopComponent {
     private let responder: Responder
     private let rateLimits: RequestAccounts
     let lockStates = LockStateCache()
+    let topicChunks: TopicChunkCache = TopicChunkCache()
 
     init(services: RequestServices) {
         environment = services.environment
@@ -69,6 +70,7 @@ package final class StreamManager: LoopComponent {
     private func sendDue() {
         guard streams.deadline <= now else { return }
         lockStates.beginTurn()
+        defer { topicChunks.clear() }
         for handle in streams.takeDue(at: now) {
             let step = streams.step(
                 handle,

@@ -33,6 +33,8 @@ package struct Waiter {
         /// A request found no work, such as a receive on an empty queue. It is retried when one of its
         /// awaited rows changes.
         case retry(WritePlan)
+        /// The reply to the request that this write has published.
+        indirect case reply(WritePlan, RequestID, Outcome)
     }
 
     package var handle: RequestHandle
@@ -161,6 +163,7 @@ package final class Waiters {
             guard case .inbox(let query) = plan.view else { return [.recheck] }
             return [.inbox(query.participant)]
         case .retry(let plan): return plan.awaitedRows.map { .row($0) }
+        case .reply(_, _, let outcome): return [.polled(.reply(to: outcome.publishedRequest?.offset ?? 0))]
         case .completion(let request, _, _): return [.completion(request)]
         case .revision: return [.revision]
         case .transition: return [.transition]

@@ -25,7 +25,19 @@ package struct ReplicatedStateChecks {
         _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.TimeAmount)?
     ) -> [ScopedCheck] {
         locks() + queues(growth) + failures(tasks) + schedules() + keys() + services() + issuers()
-            + lockDelays()
+            + lockDelays() + subscribers()
+    }
+
+    private func subscribers() -> [ScopedCheck] {
+        let lags: [SubscriberLag] = keyspace.lags(
+            in: keyspace.topics(limit: Self.maxResources), limit: Self.maxResources)
+        // A namespace reports only its first finding of each kind.
+        return (lags.filter(\.lag.hasGap) + lags.filter { !$0.lag.hasGap }).map {
+            let stats: SubscriberStats = SubscriberStats(
+                topic: $0.topic, name: $0.name, lag: $0.lag.count, oldest: $0.lag.oldest,
+                hasGap: $0.lag.hasGap)
+            return (RequiredPermission(.read, .topics, $0.topic), stats)
+        }
     }
 
     private func lockDelays() -> [ScopedCheck] {

@@ -213,6 +213,7 @@ package final class HostedReplica: LoopComponent {
     private func rowChanged(_ row: RowKey) {
         streams.wake(.lock(row))
         streams.wake(.service(row))
+        streams.wake(.topic(row))
         if let instance = row.instanceKey { health.instanceChanged(instance) }
         coordination.rowChanged(row)
         waiters.wake(.polled(row))

@@ -252,6 +252,11 @@ final class ReadHandler: LoopComponent {
             streamer.begin(
                 ServiceStateSource(read.view, states: serviceStates, bookmarks: bookmarks(format)), head,
                 limit: read.maxItems, wait: read.wait, plan.traits, on: handle)
+        case .topic(let head, let stream):
+            staleness.set(maxLag: plan.freshness.maxLag, on: handle)
+            streamer.begin(
+                TopicSource(stream, chunks: streamer.topicChunks, core: core, api: responder.api), head,
+                limit: stream.maxItems, wait: stream.wait, plan.traits, on: handle)
         case .wait, .offload:
             preconditionFailure(
                 "a read that must wait or be rendered in the background cannot be sent to the client yet")

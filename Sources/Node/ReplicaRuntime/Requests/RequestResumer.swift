@@ -10,6 +10,7 @@ final class RequestResumer: EnvironmentAccess {
     private let leadership: LeadershipHandler
     private let downloads: BackupDownloads
     private let queries: ReplicaQueryHandler
+    private let replies: ReplyWaits
 
     init(
         services: RequestServices, reads: ReadHandler, coordination: CoordinationHandler,
@@ -23,6 +24,7 @@ final class RequestResumer: EnvironmentAccess {
         self.leadership = leadership
         self.downloads = downloads
         self.queries = queries
+        replies = ReplyWaits(services: services)
     }
 
     /// Continues a request after its read index was confirmed, or could not be.
@@ -52,6 +54,7 @@ final class RequestResumer: EnvironmentAccess {
         case .transfer(let plan, let from, let term):
             leadership.resumeTransfer(plan, from: from, term: term, waiter, isOver: isOver)
         case .completion(let request, let plan, _): coordination.abort(waiter, request: request, plan: plan)
+        case .reply: replies.resume(waiter, isOver: isOver)
         case .retry(let plan): coordination.timeOut(waiter, plan: plan)
         }
     }

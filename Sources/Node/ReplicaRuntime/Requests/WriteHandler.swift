@@ -28,6 +28,7 @@ package final class WriteHandler: LoopComponent {
     private let deferred: DeferredResponses
     private let coordination: CoordinationHandler
     private let heartbeats: HeartbeatHandler
+    private let replies: ReplyWaits
     private let calls: CallScheduler
     /// Large responses to committed writes, deferred until there is memory to render them. There is at most
     /// one per connection.
@@ -53,6 +54,7 @@ package final class WriteHandler: LoopComponent {
         self.deferred = deferred
         self.coordination = coordination
         self.heartbeats = heartbeats
+        replies = ReplyWaits(services: services)
     }
 
     package func register(with scheduler: TurnScheduler) {
@@ -70,6 +72,7 @@ package final class WriteHandler: LoopComponent {
             inFlight[handle]?.audited.details.isUnchanged = true
         }
         if deferred.deferDeletion(plan, id, outcome, on: handle) { return }
+        if replies.begin(plan, id, outcome, on: handle) { return }
         if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
             if deferred.deferMembershipChange(plan, id, outcome, on: handle) { return }
             return coordination.finish(plan, id, outcome, on: handle)
@@ -96,6 +99,7 @@ package final class WriteHandler: LoopComponent {
             return fail(plan, id, .outcomeUnknown, detail: Self.duplicateDetail, on: handle)
         }
         audit(outcome, of: plan, on: handle)
+        if replies.begin(plan, id, outcome, on: handle) { return }
         if coordination.finishRepeatedGrant(plan, id, outcome, on: handle) { return }
         respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
     }
@@ -147,6 +151,7 @@ package final class WriteHandler: LoopComponent {
         }
         if core.keyspace.agreedLevel < .newest, case .operation(let change) = plan.change,
             core.keyspace.lacksSupport(forSettingsIn: change)
+                || core.keyspace.lacksSupport(forTopicsIn: change)
         {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
@@ -176,6 +181,7 @@ package final class WriteHandler: LoopComponent {
         if let risk = quorum.quorumRisk(in: operation) {
             return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)
         }
+        guard replies.admit(plan, on: handle) else { return }
         let token = core.pending.insert(.write(handle, plan))
         let (id, stamp): (RequestID, WriteStamp?) = inFlight.assignID(core.nextRequestID(), on: handle)
         if plan.traits.flags.contains(.explain) { explainer.begin(id) }

@@ -254,7 +254,7 @@ extension Transaction {
         }
     }
 
-    /// Collects the keys and queues that either branch may change.
+    /// Collects the keys, queues and topics that either branch may change.
     fileprivate func collectNames(into items: inout [[UInt8]], limit maximum: Int) {
         for step in then + (otherwise ?? []) where items.count < maximum {
             switch step {
@@ -263,6 +263,7 @@ extension Transaction {
                 items.append(key)
             case .deleteRange(let range): items.append(range.start)
             case .enqueue(let queue, _), .acknowledge(let queue, _): items.append(Array(queue.utf8))
+            case .topic(let step): items.append(Array(step.topic.utf8))
             case .transaction(let nested): nested.collectNames(into: &items, limit: maximum)
             case .get, .list: break
             }

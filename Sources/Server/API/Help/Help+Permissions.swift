@@ -19,6 +19,7 @@ extension Help {
         "transactions": "read,write=kv:a read,write=kv:b",
         "leases": "acquire=leases write,read=kv:alive/* write=kv:code",
         "queues": "write,acquire=queues:mail*",
+        "topics": "write,acquire=topics:news",
         "barriers": "write,acquire=barriers:start",
         "tasks": "write,acquire,watch=tasks acquire=workers:w1",
         "schedules": "read=schedules write=schedules:backup write=tasks:backup",

@@ -65,7 +65,7 @@ enum Help {
             + "\nEvery error has a code, which /problems/{code} explains.\n"
     }
 
-    static let topics = generalTopics + operationsTopics
+    static let topics = generalTopics + [messageTopics] + operationsTopics
 
     private static let generalTopics: [(name: String, text: String)] = [
         (
@@ -164,7 +164,7 @@ enum Help {
                     {"gt":3} (eq, ne, lt, le, gt, ge); absent or exists; the count of a prefix, or start and end
                     {"lock":"deploy","token":51}: the lock is held with that token; likewise election, semaphore
                     {"key":"a","lease":"web1"}, "" for no lease; {"lease":"web1","exists":true}
-            then    operations to run if they hold: put, get, delete, incr, txn (nested); for queues enqueue and ack
+            then    operations to run if they hold: put, get, delete, incr, txn (nested), enqueue, ack, publish, advance
             else    operations to run otherwise; without it the response is 412 txn_failed with failed_guards
 
             A put accepts ttl, lease or keep_lease. Guards see the state before the transaction. All writes share one

@@ -100,7 +100,9 @@ struct TransactionReader {
 
     // MARK: - Operations
 
-    private static let stepNames = ["put", "get", "delete", "incr", "enqueue", "ack", "txn"]
+    private static let stepNames = [
+        "put", "get", "delete", "incr", "enqueue", "ack", "publish", "advance", "txn",
+    ]
 
     private mutating func step(_ path: String) throws -> Transaction.Step {
         var step: Transaction.Step?
@@ -115,6 +117,8 @@ struct TransactionReader {
             case "incr": step = try increment(path)
             case "enqueue": step = try enqueue(path)
             case "ack": step = try acknowledge(path)
+            case "publish": step = try TopicStepReader.publish(&reader, at: path)
+            case "advance": step = try TopicStepReader.advance(&reader, at: path)
             case "txn": step = .transaction(try transaction(path + "."))
             default:
                 throw Problem.unknownMember(

@@ -23,6 +23,8 @@ public enum ReadResult: Sendable {
     indirect case lockWatch(HTTP.Response, LockWatch)
     /// A response head, and the state of a service that is the body or is streamed.
     indirect case service(HTTP.Response, ServiceRead)
+    /// A response head, and a stream of a topic's messages that produces the body.
+    indirect case topic(HTTP.Response, TopicStream)
     /// The response is too slow to render on the event loop. Render it again on another thread, with
     /// ``ResponseContext/isOffloaded`` set.
     case offload

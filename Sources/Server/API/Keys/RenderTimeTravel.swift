@@ -34,6 +34,7 @@ extension HTTPAPI {
         case .offload: return .offload
         case .watch(let head, let request): return .watch(head, request)
         case .service(let head, let read): return .service(head, read)
+        case .topic(let head, let stream): return .topic(head, stream)
         case .lockWatch(let head, let watch): return .lockWatch(head, watch)
         }
     }

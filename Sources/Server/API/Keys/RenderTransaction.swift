@@ -84,6 +84,14 @@ extension HTTPAPI {
                 if !message.isNew { json.field("duplicate", true) }
                 json.endObject()
             }
+        case (.topic, .wrote(let outcome)):
+            if let message: PublishedMessage = outcome.output() {
+                json.name("publish")
+                json.object(message)
+            } else if let cursor: SubscriberCursor = outcome.output() {
+                json.name("advance")
+                json.object(cursor)
+            }
         case (.transaction(let nested), .transaction(let outcome)):
             json.name("txn")
             json.beginObject()
@@ -155,6 +163,7 @@ extension HTTPAPI {
             case .notAnInteger: description = "the value is not a decimal 64-bit integer"
             case .overflow: description = "the value would overflow a 64-bit integer"
             case .queue(let rejection): return Self.problem(rejection).with("field", .text(field))
+            case .topic(let rejection): return Self.problem(rejection).with("field", .text(field))
             case .full: return Self.problem(CoordinationRejection.full).with("field", .text(field))
             case .lockedBySession:
                 return Self.problem(CoordinationRejection.lockedBySession).with("field", .text(field))

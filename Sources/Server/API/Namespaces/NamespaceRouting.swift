@@ -18,7 +18,7 @@ package enum RouteScope: Sendable, Equatable {
     private static let namespaced: Set<Substring> = [
         "kv", "txn", "watch", "diff", "compact", "compaction", "requests", "leases", "locks", "elections",
         "semaphores", "queues", "barriers", "groups", "tasks", "workers", "schedules", "jobs", "snapshots",
-        "cluster", "leader", "raft", "transitions", "verify", "services", "discovery",
+        "cluster", "leader", "raft", "transitions", "verify", "services", "discovery", "topics",
     ]
 
     /// `path` is the path within the namespace.

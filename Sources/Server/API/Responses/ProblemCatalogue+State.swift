@@ -78,6 +78,13 @@ extension ProblemCode {
             example: "curl $P/queues/mail -d 1; "
                 + "curl -X PUT $P/queues/mail --json '{\"order\":\"priority\"}'"),
         entry(
+            .cursorMoved, "cursor_moved", 409, "Cursor moved",
+            cause: "The subscriber's cursor is not at after: another consumer, or an earlier attempt, has "
+                + "acknowledged the messages. In a transaction without after, offset must be the next "
+                + "message.",
+            remedy: "Read the subscriber's messages again, and pass the after and offset of that response.",
+            example: "curl -X POST \"$P/topics/orders/subscribers/billing/ack?after=1&offset=2\""),
+        entry(
             .unsafeMembership, "unsafe_membership", 409, "Unsafe membership",
             cause:
                 """

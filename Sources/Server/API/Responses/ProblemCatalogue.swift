@@ -155,6 +155,17 @@ extension ProblemCode {
             remedy: "List the queues with /queues, or create the queue: curl -X PUT $P/queues/mail",
             example: "curl -X POST $P/queues/absent/receive"),
         entry(
+            .topicNotFound, "topic_not_found", 404, "Topic not found",
+            cause:
+                "No topic has that name. A topic is created by its first message or subscriber, or by PUT.",
+            remedy: "List the topics with /topics, or create the topic: curl -X PUT $P/topics/orders",
+            example: "curl $P/topics/absent"),
+        entry(
+            .subscriberNotFound, "subscriber_not_found", 404, "Subscriber not found",
+            cause: "The topic has no subscriber of that name: it was never created, or was deleted.",
+            remedy: "Create it: curl -X PUT $P/topics/orders/subscribers/billing",
+            example: "curl $P/topics/orders -d one; curl $P/topics/orders/subscribers/absent"),
+        entry(
             .taskNotFound, "task_not_found", 404, "Task not found",
             cause: "No task has that id. Completed tasks are removed after an hour, and failed or "
                 + "cancelled ones after a week, or earlier if many "
@@ -293,7 +304,8 @@ extension ProblemCode {
             cause:
                 """
                 This node did not send a message with that id, or no longer has its record; or POST \
-                /participants/{name}/step names a message that is not in the inbox.
+                /participants/{name}/step names a message that is not in the inbox; or a topic has no such \
+                offset.
                 """,
             remedy: "Query the node that accepted the message; the Parley-Node header of the response to "
                 + "the send names that node. GET /inbox/{participant} lists an inbox.",

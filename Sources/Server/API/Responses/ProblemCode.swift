@@ -43,6 +43,10 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case requestNotFound
     /// There is no such queue.
     case queueNotFound
+    /// There is no such topic.
+    case topicNotFound
+    /// The topic has no such subscriber.
+    case subscriberNotFound
     /// There is no such task.
     case taskNotFound
     /// There is no such worker.
@@ -125,6 +129,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case receiptExpired
     /// The operation needs an empty queue.
     case queueNotEmpty
+    /// A subscriber's cursor is not where the acknowledgement expects it.
+    case cursorMoved
     /// The membership change would leave no quorum.
     case unsafeMembership
     /// Stopping the member would leave a group without a quorum.

@@ -13,6 +13,7 @@ extension HTTPAPI {
         case .lockedBySession:
             Problem(.lockHeld, "a Consul session has locked the key, so it takes no ttl or other lease")
         case .queue(let rejection): problem(rejection)
+        case .topic(let rejection): problem(rejection)
         case .barrier(let rejection): problem(rejection)
         case .task(let rejection): problem(rejection)
         case .job(let rejection): problem(rejection)

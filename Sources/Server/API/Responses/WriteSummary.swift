@@ -31,6 +31,7 @@ extension WritePlan {
     private func summary(ofAction result: any ActionResult) -> (status: Int, bodyBytes: Int)? {
         switch result {
         case let message as EnqueuedMessage: (message.isNew ? 201 : 200, resultBytes)
+        case is PublishedMessage: (201, resultBytes)
         case is AcknowledgedMessage: (200, resultBytes)
         case let messages as ReceiveMessages.Output where !messages.isEmpty:
             (200, messages.items.reduce(0) { $0 + 2 * resultBytes + $1.body.count })

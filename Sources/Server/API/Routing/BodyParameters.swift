@@ -19,7 +19,8 @@ enum BodyParameters {
         "recoverNamespace", "changePlacement", "putUser", "relinkUser", "putRole", "makeToken", "login",
         "putLimits",
         "bootstrap", "putIssuer", "putBinding", "transactAccess", "loginWithJWT", "signOn",
-        "makeJoinToken", "joinCluster", "issueCertificate",
+        "makeJoinToken", "joinCluster", "issueCertificate", "putTopic", "publish", "publishRequest",
+        "publishReply",
     ]
 
     /// Moves the parameters to the query, and rejects a body with any other content.

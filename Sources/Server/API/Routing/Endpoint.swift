@@ -127,7 +127,7 @@ extension RouteEntry {
             form.retry = RetryPlan(row: row, wait: wait, emptyOutcome: .done(nothing))
         }
         var plan = try api.write(.operation(.act(action)), .act(form), request)
-        if A.self == Enqueue.self { plan = api.tracing(plan, request) }
+        if A.self == Enqueue.self || A.self == Publish.self { plan = api.tracing(plan, request) }
         // Ignore `Prefer: return=minimal` for actions that receive items, such as queue messages. No other
         // client gets those items, so an empty response would lose them.
         if A.emptyOutput != nil { plan.traits.flags.remove(.minimal) }
@@ -237,6 +237,8 @@ struct ActionRenderer: Sendable {
     /// For a membership change, how long the response may wait for the new Raft configuration to be
     /// committed.
     var membershipWait: Instant.TimeAmount?
+    /// For a request to a topic, how long the response waits for the reply.
+    var replyWait: Instant.TimeAmount?
 
     init(
         render: @escaping @Sendable (HTTPAPI, any ActionResult, WritePlan, ResponseContext) -> HTTP.Response?

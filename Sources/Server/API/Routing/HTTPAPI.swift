@@ -107,7 +107,7 @@ public struct HTTPAPI: Sendable {
 
     private static let dataPrefixes: [StaticString] = [
         "/kv", "/txn", "/leases", "/locks", "/elections", "/semaphores", "/queues", "/tasks", "/jobs",
-        "/services", "/groups", "/barriers", "/watch",
+        "/services", "/groups", "/barriers", "/watch", "/topics",
     ]
 
     private var storage: Storage

@@ -161,5 +161,5 @@ extension RouteEntry {
         keyValue + watching + leases + tasks + jobs + participants + locks
         + nodes + probes + meta + queues + barriers + groups + backups + memberChanges + joining
         + namespaces + restores + placement + access + webUI + monitoring + verification + stopCheck + top
-        + services
+        + services + topics + subscribers + replies
 }

@@ -24,6 +24,7 @@ extension Setting.Kind {
         case .quota: "/auth/quotas/{prefix...}"
         case .namespace: "/ns/{namespace}"
         case .queue: "/queues/{queue}"
+        case .topic: "/topics/{topic}"
         case .schedule: "/schedules/{schedule}"
         case .semaphore: "/semaphores/{name}"
         case .barrier: "/barriers/{barrier}"
@@ -62,6 +63,7 @@ extension Setting.Kind {
                 "created_at", "ready", "in_flight", "delayed", "dead", "dropped", "expired", "oldest_age_ms",
                 "oldest_enqueued_at",
             ]
+        case .topic: ["created_at", "messages", "bytes", "dropped", "last_offset", "subscribers"]
         case .schedule: ["next", "last", "skipped", "owner", "unauthorized", "paused"]
         case .semaphore:
             ["held", "available", "holders", "holder_count", "closed", "closed_ms", "queue", "queue_length"]

@@ -42,7 +42,8 @@ extension ParameterSchema {
         case "service": .init(.text(bytes: 1...63), .required)
         case "instance": .init(.name, .required)
         case "user", "role": .init(.text(bytes: 1...64), .required)
-        case "queue", "schedule", "group", "worker", "barrier", "participant": .init(.name, .required)
+        case "queue", "schedule", "group", "worker", "barrier", "participant", "subscriber":
+            .init(.name, .required)
         default: .init(.text(bytes: 1...Int.max), .required)
         }
     }

@@ -1,16 +1,16 @@
 import Primitives
 import Store
 
-/// The metrics by task kind and by queue, in the Prometheus text format. They are not part of `/metrics`,
+/// The metrics by task kind, queue and topic, in the Prometheus text format. They are not part of `/metrics`,
 /// which is public and must not reveal names.
 struct WorkMetrics {
-    /// The maximum number of kinds, and of queues.
+    /// The maximum number of kinds, of queues, of topics and of subscribers.
     private static let nameLimit = 1_000
 
     private(set) var text: [UInt8] = []
     private var family = ""
 
-    /// Renders the kinds and queues that the keyspace's reader may read.
+    /// Renders the resources that the keyspace's reader may read.
     init(_ keyspace: Keyspace) {
         let kinds = keyspace.taskKinds(limit: Self.nameLimit + 1)
         begin("parley_kind_tasks", "gauge", "Tasks, by kind and state.")
@@ -38,8 +38,33 @@ struct WorkMetrics {
             guard let oldest = keyspace.oldestMessage(of: queue) else { continue }
             sample(["queue": queue.name], oldest.milliseconds / 1_000)
         }
-        begin("parley_work_metrics_truncated", "gauge", "1 if there are too many kinds or queues to list.")
-        sample([:], max(kinds.count, readable.count) > Self.nameLimit ? 1 : 0)
+        let topicNames: Int = addTopics(of: keyspace)
+        begin("parley_work_metrics_truncated", "gauge", "1 if there are too many resources to list.")
+        sample([:], max(kinds.count, readable.count, topicNames) > Self.nameLimit ? 1 : 0)
+    }
+
+    /// Returns the number of topics or of subscribers, whichever is greater.
+    private mutating func addTopics(of keyspace: Keyspace) -> Int {
+        let readable: [Topic] = keyspace.topics(limit: Self.nameLimit + 1)
+        let topics: ArraySlice<Topic> = readable.prefix(Self.nameLimit)
+        begin("parley_topic_messages", "gauge", "Retained messages, by topic.")
+        for topic in topics { sample(["topic": topic.name], topic.sequence.count) }
+        begin("parley_topic_bytes", "gauge", "The size that counts towards the topic's max_bytes.")
+        for topic in topics { sample(["topic": topic.name], topic.sequence.bytes) }
+        let all: [SubscriberLag] = keyspace.lags(in: Array(topics), limit: Self.nameLimit + 1)
+        let lags: ArraySlice<SubscriberLag> = all.prefix(Self.nameLimit)
+        begin("parley_subscriber_lag_messages", "gauge", "Retained messages that are not acknowledged.")
+        for item in lags { sample(["topic": item.topic, "subscriber": item.name], item.lag.count) }
+        begin(
+            "parley_subscriber_oldest_message_timestamp_seconds", "gauge",
+            "When the oldest of those was published.")
+        for item in lags {
+            guard let oldest = item.lag.oldest else { continue }
+            sample(["topic": item.topic, "subscriber": item.name], oldest.milliseconds / 1_000)
+        }
+        begin("parley_subscriber_gap", "gauge", "1 if retention has removed messages that it has not read.")
+        for item in lags { sample(["topic": item.topic, "subscriber": item.name], item.lag.hasGap ? 1 : 0) }
+        return max(readable.count, all.count)
     }
 
     private mutating func begin(_ name: String, _ type: String, _ help: String) {

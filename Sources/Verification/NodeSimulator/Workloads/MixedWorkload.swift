@@ -49,6 +49,8 @@ final class MixedWorkload: Workload {
         POST /barriers/b/arrive?member=a&parties=2&wait=1s
         POST /queues/q message
         POST /queues/q/receive?wait=1s
+        POST /topics/t/request?wait=1s request
+        GET /topics/t/watch?max=1&wait=1s
         POST /tasks {"kind":"work"}
         POST /tasks/claim?kinds=work&worker=w&wait=1s
         PUT /groups/g?partitions=2

@@ -61,7 +61,7 @@ extension Transaction.Step {
         case .get(let key): .get(key)
         case .list(let range, let limit): .list(range.recorded, limit: limit)
         case .transaction(let nested): .transaction(nested.recorded)
-        case .enqueue, .acknowledge, .leasedPut:
+        case .enqueue, .acknowledge, .topic, .leasedPut:
             preconditionFailure(
                 "this transaction step cannot be recorded for the linearizability check: \(self)")
         }

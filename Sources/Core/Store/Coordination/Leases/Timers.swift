@@ -30,6 +30,7 @@ enum TimerTarget: Equatable, Sendable {
     case outcomes
     /// A queue timer.
     case queue(QueueTimer)
+    case sequence(SequenceTimer)
     /// A barrier timer.
     case barrier(BarrierTimer)
     /// A task timer.
@@ -77,6 +78,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case 60...69: target = .task(try TaskTimer(code, reading: &reader))
         case 100...109: target = .job(try JobTimer(code, reading: &reader))
         case 81: target = .message(try reader.varint(), inbox: try reader.string())
+        case SequenceTimer.codes: target = .sequence(try SequenceTimer(code, reading: &reader))
         case 90: target = .revocation(RowKey(bytes: [UInt8](try reader.sized())))
         default: throw .malformed
         }
@@ -96,6 +98,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case .deletedLocks(let row): writer.tagged(135, row.bytes)
         case .outcomes: writer.byte(40)
         case .queue(let timer): timer.encode(into: &writer)
+        case .sequence(let timer): timer.encode(into: &writer)
         case .barrier(let timer): timer.encode(into: &writer)
         case .task(let timer): timer.encode(into: &writer)
         case .schedules: writer.byte(65)

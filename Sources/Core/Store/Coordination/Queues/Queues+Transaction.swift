@@ -4,10 +4,10 @@ import Primitives
 // and enqueueing are atomic with the transaction's writes.
 
 extension Transaction.Step {
-    /// Whether the step changes a queue instead of a key.
-    var isQueueStep: Bool {
+    /// Whether the step changes a queue or a topic instead of a key.
+    var isAboutMessages: Bool {
         switch self {
-        case .enqueue, .acknowledge: true
+        case .enqueue, .acknowledge, .topic: true
         default: false
         }
     }

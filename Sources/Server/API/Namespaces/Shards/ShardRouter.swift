@@ -16,7 +16,7 @@ package enum ShardRoute {
 /// Finds the shards that a request concerns.
 package struct ShardRouter {
     private static let namedResources: Set<Substring> = [
-        "kv", "locks", "elections", "semaphores", "queues", "barriers",
+        "kv", "locks", "elections", "semaphores", "queues", "barriers", "topics",
     ]
     /// These resources refer to each other by IDs, from which no shard follows.
     private static let unsharded: Set<Substring> = ["tasks", "workers", "schedules", "jobs", "groups"]
@@ -176,6 +176,7 @@ package struct ShardRouter {
                     .get(let key):
                     [sharding.shard(of: key)]
                 case .deleteRange(let range), .list(let range, _): [sharding.shard(of: range)]
+                case .topic(let step): [sharding.shard(of: Array(step.topic.utf8))]
                 case .transaction(let nested): shards(of: nested)
                 case .enqueue(let queue, _), .acknowledge(let queue, _):
                     [sharding.shard(of: Array(queue.utf8))]
@@ -202,7 +203,7 @@ package struct ShardRouter {
             return sharding.shard(of: difference.range).map { route(request, to: [$0]) }
                 ?? needsShard(request, "a diff of this range")
         case .locks(let locks): query = .init(fingerprint: locks.fingerprint, limit: limit, link: locks.link)
-        case .query where ["/queues", "/barriers"].contains(entry.pattern):
+        case .query where ["/queues", "/barriers", "/topics"].contains(entry.pattern):
             query = .init(
                 fingerprint: fnv1a(entry.pattern.utf8.dropFirst()), limit: limit, link: PageLink(request))
         default: return needsShard(request, entry.pattern)

@@ -1,0 +1,154 @@
+// Topic routes, their responses and their errors.
+
+import HTTP
+import JSON
+import Primitives
+import Store
+
+extension RouteEntry {
+    static let topics: [RouteEntry] = [
+        list("listTopics", "/topics", .read(.topics), named: \.name, write: { write($0, to: &$1) }) {
+            $0.topics(after: $1, limit: $2)
+        },
+        read("getTopic", "/topics/{topic}", .read(.topics)) { api, request throws(Problem) in
+            let name: String = try api.resourceName("topic", request)
+            return .lookup { keyspace, _ in
+                guard let topic = keyspace.topic(name) else { return .rejected(.topic(.notFound(name))) }
+                return .json { json in
+                    write(topic, to: &json)
+                    json.field("subscribers", keyspace.cursorCount(in: topic.sequence))
+                }
+            }
+        }
+        .errors(.topicNotFound),
+        write("putTopic", .put, "/topics/{topic}", PutTopic.self, from: .json).errors(.badJSON, .invalid),
+        write("publish", .post, "/topics/{topic}", Publish.self),
+        write("deleteTopic", .delete, "/topics/{topic}", DeleteTopic.self).errors(.topicNotFound),
+        messages("readTopic", "/topics/{topic}/messages", .read(.topics)),
+        stream("watchTopic", "/topics/{topic}/watch", .watch(.topics)),
+    ]
+
+    static let subscribers: [RouteEntry] = [
+        read("listSubscribers", "/topics/{topic}/subscribers", .read(.topics), [.limit, .cursor]) {
+            api, request throws(Problem) in try listSubscribers(api, request)
+        }
+        .errors(.topicNotFound),
+        read("getSubscriber", subscriberPath, .read(.topics)) { api, request throws(Problem) in
+            let topic: String = try api.resourceName("topic", request)
+            let name: String = try api.resourceName("subscriber", request, isSecond: true)
+            return .lookup { keyspace, _ in
+                switch keyspace.subscription(name, to: topic) {
+                case .failure(let rejection): .rejected(.topic(rejection))
+                case .success(let found): .json { write(found.cursor, of: found.topic, keyspace, to: &$0) }
+                }
+            }
+        }
+        .errors(.topicNotFound, .subscriberNotFound),
+        write("subscribe", .put, subscriberPath, Subscribe.self).errors(.invalid, .messageNotFound),
+        write("unsubscribe", .delete, subscriberPath, Unsubscribe.self)
+            .errors(.topicNotFound, .subscriberNotFound),
+        messages("readSubscription", subscriberPath + "/messages", .acquire(.topics))
+            .errors(.subscriberNotFound),
+        stream("watchSubscription", subscriberPath + "/watch", .acquire(.topics))
+            .errors(.topicNotFound, .subscriberNotFound),
+        write("acknowledgeOffset", .post, subscriberPath + "/ack", AcknowledgeOffset.self)
+            .errors(.topicNotFound, .subscriberNotFound, .messageNotFound, .cursorMoved),
+    ]
+
+    private static let subscriberPath: String = "/topics/{topic}/subscribers/{subscriber}"
+
+    private static func messages(_ name: String, _ pattern: String, _ authorization: RouteAuthorization)
+        -> RouteEntry
+    {
+        read(name, pattern, authorization, [.after, .limit, .wait]) { api, request throws(Problem) in
+            try TopicReader(request, api).query(
+                limit: try api.limit(request.parameters) ?? api.settings.limits.pageCount)
+        }
+        .parameter(.after, .init(.nonNegative))
+        .errors(.topicNotFound, .compacted)
+    }
+
+    private static func stream(_ name: String, _ pattern: String, _ authorization: RouteAuthorization)
+        -> RouteEntry
+    {
+        RouteEntry(name, .get, pattern, authorization, Parameter.freshness + [.after, .max, .wait]) {
+            api, request throws(Problem) in try api.planTopicStream(request)
+        }
+        .parameter(.after, .init(.nonNegative))
+        .parameter(.wait, .streamDuration)
+        .errors(.compacted, .tooManyWatchers)
+    }
+
+    private static func listSubscribers(_ api: HTTPAPI, _ request: RequestContext) throws(Problem)
+        -> ReadQuery
+    {
+        let name: String = try api.resourceName("topic", request)
+        let fingerprint: UInt64 = fnv1a("subscribers/\(name)".utf8)
+        let limit: Int = try api.limit(request.parameters) ?? api.settings.limits.pageCount
+        let after: String? = try api.cursorName(request.parameters, in: fingerprint)
+        let link: PageLink = PageLink(request.http)
+        return .response { api, keyspace, traits, context in
+            guard let topic = keyspace.topic(name) else {
+                return api.problem(
+                    HTTPAPI.problem(TopicRejection.notFound(name)), traits: traits, context: context)
+            }
+            let found: [SequenceCursor] = keyspace.cursors(in: topic.sequence, after: after, limit: limit + 1)
+            let last: String? = found.count > limit ? found[limit - 1].name : nil
+            return api.page(last, fingerprint, link, keyspace.revision, traits, context) { json in
+                for cursor in found.prefix(limit) {
+                    json.beginObject()
+                    write(cursor, of: topic, keyspace, to: &json)
+                    json.endObject()
+                }
+            }
+        }
+    }
+
+    private static func write(_ topic: Topic, to json: inout JSONWriter) {
+        json.fields(topic)
+        json.field("messages", topic.sequence.count)
+        json.field("bytes", topic.sequence.bytes)
+        json.field("dropped", topic.sequence.dropped)
+        json.field("last_offset", topic.sequence.last)
+    }
+
+    private static func write(
+        _ cursor: SequenceCursor, of topic: Topic, _ keyspace: Keyspace, to json: inout JSONWriter
+    ) {
+        let lag: CursorLag = keyspace.lag(after: cursor.offset, in: topic.sequence)
+        json.fields(cursor)
+        json.field("lag", lag.count)
+        json.field("gap", lag.hasGap)
+        if let oldest = lag.oldest { json.field("oldest_published_at", oldest.rfc3339) }
+    }
+}
+
+extension HTTPAPI {
+    static func problem(_ rejection: TopicRejection) -> Problem {
+        switch rejection {
+        case .notFound(let topic):
+            Problem(.topicNotFound, "there is no topic '\(topic)'").with("topic", .text(topic))
+        case .subscriberNotFound(let topic, let name):
+            Problem(.subscriberNotFound, "the topic '\(topic)' has no subscriber '\(name)'")
+                .with("topic", .text(topic)).with("subscriber", .text(name))
+        case .futureOffset(let topic, let offset):
+            Problem(.messageNotFound, "the topic '\(topic)' has not reached the offset \(offset)")
+                .with("topic", .text(topic))
+        case .requestNotFound(let topic, let offset):
+            Problem(.messageNotFound, "the topic '\(topic)' retains no request with the offset \(offset)")
+                .with("topic", .text(topic))
+        case .cursorMoved(let topic, let name, let offset):
+            Problem(
+                .cursorMoved,
+                "the cursor of '\(name)' is at \(offset), so this is not its next acknowledgement; "
+                    + "nothing was changed"
+            )
+            .with("topic", .text(topic)).with("subscriber", .text(name)).with("offset", .number(offset))
+        case .tooManySubscribers(let topic):
+            Problem(
+                .quotaExceeded, "the topic '\(topic)' already has \(Store.Limits.subscribers) subscribers"
+            )
+            .with("topic", .text(topic))
+        }
+    }
+}
