@@ -15,7 +15,7 @@ import PackageDescription
 let package = Package(
     name: "app",
     dependencies: [.package(url: "file://$WORK/parley", from: "99.0.0")],
-    targets: ["app", "start", "blocking", "leader", "config", "worker", "calls", "driver"].map {
+    targets: ["app", "start", "blocking", "leader", "config", "worker", "billing", "calls", "driver"].map {
         .executableTarget(name: \$0, dependencies: [.product(name: "ParleyClient", package: "parley")])
     })
 EOF
@@ -27,7 +27,7 @@ var client = ClusterClient(endpoints: endpoints, timeout: .seconds(5), transport
 _ = try client.sendChecked(ParleyRequest("PUT", "/kv/greeting", body: Array("hello".utf8)))
 print(try client.leader().name, String(decoding: try client.sendChecked(ParleyRequest("GET", "/kv/greeting")).body, as: UTF8.self))
 EOF
-for name in start blocking leader config worker; do
+for name in start blocking leader config worker billing; do
     main=$WORK/app/Sources/$name/main.swift
     mkdir "$(dirname "$main")"
     sed -n "/^<!-- example: $name -->/,/^\`\`\`\$/p" "$root/Sources/Manual/Swift.md" | sed '1,2d;$d' >"$main"
@@ -46,6 +46,11 @@ ldd "$bin/start" >"$WORK/libraries"
 no_output "the library links only the essentials of Foundation" sed -n '/libFoundationEssentials/d; /Foundation/p' "$WORK/libraries"
 no_output "the library does not link libyaml" sed -n /libyaml/p "$WORK/libraries"
 check "the async client's calls work" env PARLEY_ENDPOINTS="$(endpoints)" timeout 300 "$bin/calls"
+PARLEY_ENDPOINTS=$(endpoints) "$bin/billing" &
+PID[billing]=$!
+for amount in 12 30; do get -o /dev/null "$(url 1)/topics/orders" -d "$amount"; done
+has_revenue() { [ "$(curl -s "$(url 1)/kv/revenue")" = 42 ]; }
+check "the subscriber example adds up the orders" within 30 has_revenue
 
 # The scenarios start their own nodes on the same ports.
 end_all

@@ -15,6 +15,11 @@ check "the API tests" env PYTHONPATH="$clients" wheel/bin/python "$clients/pytho
 start_all
 wait_ready
 same "the first example" $'hello\nTrue' "$(PARLEY_ENDPOINTS=$(endpoints) wheel/bin/python first.py)"
+PARLEY_ENDPOINTS=$(endpoints) wheel/bin/python billing.py &
+PID[billing]=$!
+for amount in 12 30; do get -o /dev/null "$(url 1)/topics/orders" -d "$amount"; done
+has_revenue() { [ "$(curl -s "$(url 1)/kv/revenue")" = 42 ]; }
+check "the subscriber example adds up the orders" within 30 has_revenue
 end_all
 
 for origin in wheel git; do

@@ -19,6 +19,8 @@ public struct ParleyRequest: Sendable {
     public var isIdempotent = false
     /// Whether the async client divides the request's timeout by `RenewalBudget`.
     var isRenewal: Bool = false
+    /// The key of the write that this one repeats. Without it, the async client creates one.
+    var idempotencyKey: String?
 
     /// Creates a request.
     public init(
@@ -71,6 +73,8 @@ public struct ParleyResponse: Sendable {
     public var body: [UInt8]
     /// The endpoint that responded.
     public var endpoint: Endpoint
+    /// The key with which the async client sent the write.
+    var idempotencyKey: String?
 
     /// Creates a response.
     public init(status: Int, headers: [(name: String, value: String)], body: [UInt8], endpoint: Endpoint) {

@@ -15,6 +15,7 @@ from harness import SCENARIOS, Context, Scenario
 from nodes import NODES, Cluster
 
 PROGRAMS = ("driver", "leader", "config", "worker")
+MODULES = ("requests", "watches", "topics", "locks", "stopping", "tasks", "services", "credentials", "examples")
 
 
 def passes(scenario: Scenario, cluster: Cluster, commands: dict[str, str], without: frozenset[str]) -> bool:
@@ -51,8 +52,8 @@ def failures_on_one_cluster(
 
 def main() -> int:
     sys.path.append(str(Path(__file__).resolve().parents[1]))  # For the production fixture's issuer.
-    for topic in ("requests", "watches", "locks", "stopping", "tasks", "services", "credentials", "examples"):
-        importlib.import_module(f"scenarios.{topic}")
+    for module in MODULES:
+        importlib.import_module(f"scenarios.{module}")
     parser = argparse.ArgumentParser(description=__doc__)
     for program in PROGRAMS:
         parser.add_argument(f"--{program}", metavar="COMMAND")

@@ -120,6 +120,65 @@ func checkFullQueue(_ parley: AsyncParley) async throws {
     same(try await second, try await parley.receive(from: "full")?.id)
 }
 
+func checkSubscriptions(_ parley: AsyncParley) async throws {
+    let trace: String = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+    try await parley.traced(trace).publish("a", to: "t")
+    let offsets: [UInt64] = try await parley.transaction(then: [
+        .publish("b", to: "t"), .publish("c", to: "t"),
+    ]).offsets
+    let read: [AsyncParley.TopicMessage] = try await collect(parley.subscribe(to: "t", as: "s"), 3)
+    same(["a", "b", "c"], read.map(\.body))
+    same(offsets, read[1...].map(\.offset))
+    same([trace, nil, nil], read.map(\.traceparent))
+    same("Z", read[0].time?.last)
+
+    same("cursor_moved", await failure { _ = try await parley.transaction(then: [.advance(past: read[1])]) })
+    for advance: AsyncParley.Operation in [.advance(past: read[0]), .advance(past: read[2], from: read[1])] {
+        same(true, try await parley.transaction(then: [advance]).succeeded)
+        same("cursor_moved", await failure { _ = try await parley.transaction(then: [advance]) })
+    }
+    try await parley.unsubscribe("s", from: "t")
+    same("subscriber_not_found", await failure { try await parley.acknowledge(read[2]) })
+
+    let publisher: Task<Void, any Error> = Task { while true { try await parley.publish("new", to: "t") } }
+    same("new", try await collect(parley.subscribe(to: "t", as: "s", start: .next), 1)[0].body)
+    publisher.cancel()
+
+    let bodies: [AsyncParley.Value] = (0..<2_500).map { "\($0)" }
+    for start in stride(from: 0, to: bodies.count, by: 100) {
+        _ = try await parley.transaction(then: bodies[start..<start + 100].map { .publish($0, to: "many") })
+    }
+    same(bodies, try await collect(parley.subscribe(to: "many", as: "s"), bodies.count).map(\.body))
+}
+
+func checkGaps(_ parley: AsyncParley) async throws {
+    let endpoints: [Endpoint] = try AsyncParley.Configuration.fromEnvironment().endpoints
+    var blocking: ClusterClient = ClusterClient(
+        endpoints: endpoints, timeout: .seconds(30), transport: CurlTransport())
+    _ = try blocking.sendChecked(
+        ParleyRequest("PUT", "/topics/gaps", body: Array(#"{"max_bytes":1024}"#.utf8)))
+    _ = try blocking.sendChecked(ParleyRequest("PUT", "/topics/gaps/subscribers/s"))
+    let removed: UInt64 = try await parley.publish(.binary(repeatElement(0, count: 600)), to: "gaps")
+    let kept: UInt64 = try await parley.publish(.binary(repeatElement(1, count: 600)), to: "gaps")
+    same("GapError", await failure { _ = try await collect(parley.subscribe(to: "gaps", as: "s"), 1) })
+    let read: [AsyncParley.TopicMessage] = try await collect(
+        parley.subscribe(to: "gaps", as: "s", includeGaps: true), 2)
+    same([true, false], read.map(\.isGap))
+    same([removed, kept], read.map(\.offset))
+    try await parley.acknowledge(read[0])
+    same(kept, try await collect(parley.subscribe(to: "gaps", as: "s"), 1)[0].offset)
+}
+
+func checkRequests(_ parley: AsyncParley) async throws {
+    async let reply: AsyncParley.Value? = parley.request("ping", to: "r", wait: .seconds(60))
+    let message: AsyncParley.TopicMessage = try await collect(parley.subscribe(to: "r", as: "s"), 1)[0]
+    same(true, try await parley.reply(to: message, with: ""))
+    same(false, try await parley.reply(to: message, with: "late"))
+    same("", try await reply)
+    same(nil, try await parley.request("unanswered", to: "r", wait: .milliseconds(200)))
+    same("UsageError", await failure { _ = try await parley.request("", to: "r", wait: .zero) })
+}
+
 /// A child process that inherits a connection keeps a cancelled request alive.
 func checkChildProcess(_ parley: AsyncParley) async throws {
     let receiver = Task { try await parley.receive(from: "inherited", wait: .seconds(60)) }
@@ -194,9 +253,12 @@ let sharded = try await parley.createNamespace("sharded", replicas: 3, shards: 2
 for client in [parley, sharded] {
     try await checkKeys(client)
     try await checkLocks(client)
+    try await checkSubscriptions(client)
+    try await checkRequests(client)
 }
 try await checkQueuesAndTransactions(parley)
 try await checkFullQueue(parley)
+try await checkGaps(parley)
 try await checkChildProcess(parley)
 try await checkTasks(parley)
 try await checkTracesAndBulkCancellation(parley)

@@ -95,6 +95,7 @@ final class Driver: Sendable {
         case ClientError.unavailable: "unavailable"
         case ClientError.unknownOutcome: "outcome_unknown"
         case is AsyncParley.LostError: "lost"
+        case is AsyncParley.GapError: "gap"
         default: "\(type(of: error))"
         }
     }
@@ -129,6 +130,12 @@ final class Driver: Sendable {
             else { break }
             try await parley.acknowledge(message)
             return ["body": message.body.base64]
+        case "publish":
+            return ["offset": try await parley.publish(request.value("body"), to: request["topic"])]
+        case "request":
+            let reply: AsyncParley.Value? = try await parley.request(
+                request.value("body"), to: request["topic"], wait: request.duration("wait_ms"))
+            if let reply { return ["reply": reply.base64] }
         case "add_task":
             struct NewTask: Decodable { let payload: Payload }
             let task = try JSONDecoder().decode(NewTask.self, from: request.line)
@@ -167,6 +174,12 @@ final class Driver: Sendable {
             for try await snapshot in parley.mirror(prefix: try request["prefix"]) {
                 let items = snapshot.entries.map { ($0.key, $0.value.base64) }
                 try request.emit(["items": Dictionary(uniqueKeysWithValues: items)])
+            }
+        case "subscribe":
+            for try await message in try parley.subscribe(to: request["topic"], as: request["subscriber"]) {
+                if message.isRequest { try await parley.reply(to: message, with: message.body) }
+                if try request["ack"] { try await parley.acknowledge(message) }
+                try request.emit(["offset": message.offset, "body": message.body.base64])
             }
         case "lease":
             try await parley.withLease(ttl: request.duration("ttl_ms")) { lease in

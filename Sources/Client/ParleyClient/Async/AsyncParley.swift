@@ -18,7 +18,7 @@ public struct AsyncParley: Sendable {
         sender = RequestSender(try configuration.usingIdentity())
     }
 
-    /// Returns a client whose tasks and queue messages carry this W3C `traceparent` to their handlers.
+    /// Returns a client whose tasks and messages carry this W3C `traceparent` to their handlers.
     public func traced(_ traceparent: String?) -> AsyncParley {
         var client: AsyncParley = self
         client.traceparent = traceparent

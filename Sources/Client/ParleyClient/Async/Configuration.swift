@@ -18,7 +18,7 @@ extension AsyncParley {
         public var identityFile: String?
         /// The binding to log in with, if the JWT matches several.
         public var binding: String?
-        /// Called when a watch, a mirror, a worker or a registration loses or regains its connection.
+        /// Called when a long-running call, such as a watch or a worker, loses or regains its connection.
         public var onConnectionEvent: @Sendable (ConnectionEvent) -> Void = { _ in }
 
         /// Creates settings for these base URLs. `tokenFile` overrides `token`, and is read for each request,

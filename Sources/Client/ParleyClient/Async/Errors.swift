@@ -7,6 +7,19 @@ extension AsyncParley {
         init(_ resource: String, cause: String) { description = "\(resource) was lost: \(cause)" }
     }
 
+    /// A topic's retention removed messages before the subscriber got them.
+    public struct GapError: Error, CustomStringConvertible {
+        /// The topic's name.
+        public let topic: String
+        /// The offset of the last removed message.
+        public let offset: UInt64
+
+        /// Names the topic and the offset.
+        public var description: String {
+            "the topic '\(topic)' has removed unread messages up to the offset \(offset)"
+        }
+    }
+
     /// A setting or an argument is invalid. Nothing was sent.
     public struct UsageError: Error, CustomStringConvertible {
         /// Names the setting or argument, and the cause.

@@ -1,8 +1,8 @@
 import JSON
 
 extension AsyncParley {
-    /// The elements of a listing or a watch. Each iteration sends its own requests, and reads only as fast as
-    /// it is consumed. Cancellation throws, so that a partial listing never looks complete.
+    /// The elements of a listing, a watch or a subscription. Each iteration sends its own requests, and
+    /// reads only as fast as it is consumed. Cancellation throws, so a partial listing never looks complete.
     public struct Results<Element: Sendable>: AsyncSequence, Sendable {
         /// Returns the next elements; nil at the end.
         typealias Fetch = () async throws -> [Element]?

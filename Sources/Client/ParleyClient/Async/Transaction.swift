@@ -84,6 +84,25 @@ extension AsyncParley {
                 $0.field("receipt", message.receipt)
             }
         }
+
+        /// Adds a message to a topic.
+        public static func publish(_ body: Value, to topic: String) -> Operation {
+            Operation("publish") {
+                $0.field("topic", topic)
+                $0.bytesField("body", body.bytes)
+            }
+        }
+
+        /// Acknowledges a topic's message, or all from `first` to it. The transaction is rejected with
+        /// `cursor_moved` unless they are the next ones to be acknowledged.
+        public static func advance(past message: TopicMessage, from first: TopicMessage? = nil) -> Operation {
+            Operation("advance") {
+                $0.field("topic", message.topic)
+                $0.field("subscriber", message.subscriber)
+                $0.field("offset", message.offset)
+                $0.field("after", (first ?? message).after)
+            }
+        }
     }
 
     /// The result of a transaction.
@@ -94,6 +113,8 @@ extension AsyncParley {
         public let revision: UInt64
         /// The result of each ``Operation/get(_:)`` that ran, in order; nil for a missing key.
         public let reads: [Entry?]
+        /// The offset of each ``Operation/publish(_:to:)`` that ran, in order.
+        public let offsets: [UInt64]
     }
 
     /// Atomically applies `then` if all guards hold, and otherwise `else`.
@@ -118,6 +139,7 @@ extension AsyncParley {
         return try TransactionResult(
             succeeded: fields.require(fields.json["succeeded"]?.bool, "succeeded"),
             revision: fields.number("revision"),
-            reads: reads.map { try $0.object("get").map { try Entry($0) } })
+            reads: reads.map { try $0.object("get").map { try Entry($0) } },
+            offsets: fields.objects("results").compactMap { try $0.object("publish")?.number("offset") })
     }
 }

@@ -99,7 +99,7 @@ private struct TaskRunner: Sendable {
             } catch let error as ClientError where hasConnected && error.isTemporary {
                 if !isDisconnected { await sender.report(.lost("\(error)")) }
                 isDisconnected = true
-                try await pause(after: error)
+                try await sender.pause(after: error)
             }
         }
     }
@@ -163,17 +163,9 @@ private struct TaskRunner: Sendable {
                 // The task was cancelled or reassigned, or an earlier attempt was applied.
                 return
             } catch let error as ClientError where error.isTemporary && .now < deadline {
-                try await pause(after: error)
+                try await sender.pause(after: error)
             }
         }
-    }
-
-    private func pause(after error: ClientError) async throws {
-        var delay = Duration.milliseconds(500)
-        if case .refused(let problem) = error, let retryAfter = problem.retryAfter {
-            delay = max(delay, retryAfter.duration)
-        }
-        try await TransferThread.shared.sleep(until: .now + delay)
     }
 }
 

@@ -20,6 +20,15 @@ ERRORS = {
     parley.UnavailableError: "unavailable",
     parley.OutcomeUnknownError: "outcome_unknown",
     parley.LostError: "lost",
+    parley.GapError: "gap",
+}
+RESULT_NAMES = {
+    "put": "revision",
+    "increment": "number",
+    "add_task": "task",
+    "list": "keys",
+    "publish": "offset",
+    "request": "reply",
 }
 output = threading.Lock()
 locks: dict[int, parley.Lock] = {}
@@ -39,6 +48,8 @@ def report(request: Fields, value: object) -> None:
             emit(
                 request, event={"type": kind, "key": key, "revision": revision, "value": item and item.value}
             )
+        case parley.TopicMessage():
+            emit(request, event={"offset": value.offset, "body": value.body})
         case dict():
             emit(request, event={"items": {key: item.value for key, item in value.items()}})
         case list():
@@ -76,6 +87,10 @@ def begin(client: parley.Client | parley.AsyncClient, request: Fields) -> Any:
             return client.send(queue, b64decode(body))
         case {"op": "receive", "queue": queue, "wait_ms": wait}:
             return client.receive(queue, wait=wait / 1000)
+        case {"op": "publish", "topic": topic, "body": body}:
+            return client.publish(topic, b64decode(body))
+        case {"op": "request", "topic": topic, "body": body, "wait_ms": wait}:
+            return client.request(topic, b64decode(body), wait=wait / 1000)
         case {"op": "add_task", "kind": kind, "payload": payload}:
             return client.add_task(kind, payload)
         case {"op": "watch", "prefix": prefix, "from": start}:
@@ -108,8 +123,7 @@ def result_fields(op: str, value: object) -> Fields:
             return {"instances": [{name: getattr(each, name) for name in names} for each in value]}
         case txn.Outcome():
             return {"succeeded": value.succeeded}
-    name = {"put": "revision", "increment": "number", "add_task": "task", "list": "keys"}.get(op)
-    return {name: value} if name else {}
+    return {RESULT_NAMES[op]: value} if op in RESULT_NAMES else {}
 
 
 @contextmanager
@@ -157,6 +171,13 @@ async def run_async(client: parley.AsyncClient, request: Fields) -> object:
         case "watch" | "mirror" | "follow":
             async for value in begin(client, request):
                 report(request, value)
+        case "subscribe":
+            async for message in client.subscribe(request["topic"], request["subscriber"]):
+                if message.is_request:
+                    await client.reply(message, message.body)
+                if request["ack"]:
+                    await client.ack(message)
+                report(request, message)
         case "lease" | "lock" | "elect" | "register":
             async with begin(client, request) as hold, stopping_async(request):
                 report(request, hold)
@@ -182,6 +203,13 @@ def run_sync(client: parley.Client, request: Fields) -> object:
         case "watch" | "mirror" | "follow":
             for value in begin(client, request):
                 report(request, value)
+        case "subscribe":
+            for message in client.subscribe(request["topic"], request["subscriber"]):
+                if message.is_request:
+                    client.reply(message, message.body)
+                if request["ack"]:
+                    client.ack(message)
+                report(request, message)
         case "lease" | "lock" | "elect":
             with begin(client, request) as hold, stopping(request):
                 report(request, hold)
@@ -204,7 +232,7 @@ async def run(client: parley.Client | parley.AsyncClient, request: Fields) -> ob
         with begin(client, request) as nothing:
             report(request, nothing)
             await asyncio.Event().wait()
-    if request["op"] in ("work", "watch", "mirror", "follow", "lease", "lock", "elect"):
+    if request["op"] in ("work", "watch", "mirror", "follow", "subscribe", "lease", "lock", "elect"):
         with parley.Client() as own:  # A blocking call is stopped by closing its client.
             return await asyncio.to_thread(run_sync, own, request)
     return await asyncio.to_thread(run_sync, client, request)

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import inspect
 import os
 import signal
 import subprocess
@@ -12,6 +13,7 @@ import time
 import unittest
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from itertools import islice
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -174,6 +176,96 @@ class Calls(ClusterTest):
         same([task.state for task in tasks], ["failed"] * 3 + ["completed", "cancelled"])
         assert "not JSON serializable" in tasks[1].reason and "the limit is" in tasks[2].reason
         same(tasks[3].json(), {"ok": True})
+
+
+class Topics(ClusterTest):
+    def test_both_clients_take_the_same_arguments(self) -> None:
+        blocking, asynchronous = (
+            inspect.signature(each.subscribe).parameters for each in (parley.Client, parley.AsyncClient)
+        )
+        same(blocking, asynchronous)
+
+    def test_subscribers(self) -> None:
+        client, trace = self.connect(), "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+        with client.lock("publisher") as lock:
+            offset = client.publish("t", "a", fence=lock, traceparent=trace)
+        messages = client.subscribe("t", "s")
+        first = next(messages)
+        same((first.offset, first.body, first.traceparent, first.is_request), (offset, b"a", trace, False))
+        assert first.time and abs(first.time.timestamp() - time.time()) < DEADLINE
+        with self.rejected("message_not_found"):
+            client.reply(first, "not a request")
+        client.unsubscribe("t", "s")
+        with self.rejected("subscriber_not_found"):
+            next(messages)
+
+    async def test_new_subscriber_can_skip_old_messages(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            await client.publish("next", "old")
+            message = asyncio.ensure_future(anext(client.subscribe("next", "s", start="next")))
+            path = "/topics/next/subscribers/s"
+            await asyncio.to_thread(eventually, "the subscriber", lambda: self.cluster.call("GET", path))
+            await client.publish("next", "new")
+            same((await asyncio.wait_for(message, DEADLINE)).body, b"new")
+
+    def test_transactions_consume_once(self) -> None:
+        client = self.connect()
+        offsets = client.transaction(then=[txn.publish("in", body) for body in "abc"]).results
+        a, b, c = islice(client.subscribe("in", "s"), 3)
+        same([a.offset, b.offset, c.offset], offsets)
+        with self.rejected("cursor_moved"):
+            client.transaction(then=[txn.advance(b), txn.increment("consumed")])
+        for advance, count in ((txn.advance(a), 1), (txn.advance(c, first=b), 2)):
+            outcome = client.transaction(then=[advance, txn.increment("consumed")])
+            same(outcome.results, [advance.fields["offset"], count])
+            with self.rejected("cursor_moved"):
+                client.transaction(then=[advance, txn.increment("consumed")])
+
+    def test_gaps(self) -> None:
+        client = self.connect()
+        self.cluster.call("PUT", "/topics/gaps", {"max_bytes": 1024})
+        client.publish("gaps", "read")
+        messages = client.subscribe("gaps", "s")
+        client.ack(next(messages))
+        removed, kept = (client.publish("gaps", bytes(600)) for _ in range(2))
+        with self.assertRaises(parley.GapError) as caught:
+            next(messages)
+        same((caught.exception.topic, caught.exception.offset), ("gaps", removed))
+        gap, message = islice(client.subscribe("gaps", "s", include_gaps=True), 2)
+        same((gap.is_gap, gap.offset, message.is_gap, message.offset), (True, removed, False, kept))
+        client.transaction(then=[txn.advance(gap)])
+        same(next(client.subscribe("gaps", "s")), message)
+
+    async def test_requests(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            request = asyncio.create_task(client.request("r", "ping", wait=DEADLINE))
+            message = await anext(client.subscribe("r", "s"))
+            same([await client.reply(message, body) for body in ("", "late")], [True, False])
+            same(await request, b"")
+            for wait in (0.2, 3.5):
+                started = time.monotonic()
+                same(await client.request("r", "unanswered", wait=wait), None)
+                assert wait - 0.1 <= time.monotonic() - started < wait + 2
+            for wait in (0, 601):
+                with self.assertRaisesRegex(ValueError, "wait"):
+                    await client.request("r", "invalid", wait=wait)
+        same(self.cluster.call("GET", "/topics/r")["messages"], 3)
+
+    def test_iteration_spans_batches_and_ends_with_its_client(self) -> None:
+        client, bodies = self.connect(), [b"%d" % number for number in range(2500)]
+        for start in range(0, len(bodies), 100):
+            client.transaction(then=[txn.publish("many", body) for body in bodies[start : start + 100]])
+        messages = client.subscribe("many", "s")
+        same([message.body for message in islice(messages, 2400)], bodies[:2400])
+        client.close()
+        self.assertRaises(parley.ClosedError, next, messages)
+
+    def test_max_outage(self) -> None:
+        with parley.Client(self.cluster.urls[0]) as client:
+            offset, messages = client.publish("outage", ""), client.subscribe("outage", "s", max_outage=1)
+            same(next(messages).offset, offset)
+            with self.cluster.killed(0), self.assertRaises(parley.UnavailableError):
+                next(messages)
 
 
 class Interruptions(ClusterTest):

@@ -13,7 +13,10 @@ struct AttemptHistory {
     /// The error of the first attempt that may have been applied.
     private(set) var unknownOutcome: ClientError?
 
-    init(isWrite: Bool) { self.isWrite = isWrite }
+    init(isWrite: Bool, idempotencyKey: String? = nil) {
+        self.isWrite = isWrite
+        if let idempotencyKey { self.idempotencyKey = idempotencyKey }
+    }
 
     /// The error to throw if there is no further attempt.
     var error: ClientError {

@@ -61,7 +61,7 @@ final class RequestSender: Sendable {
         // A shorter attempt could time out, and turn a clear rejection into an unknown outcome.
         let lastStart = deadline - min(timeout / 10, .milliseconds(250))
         var limit = min(timeout / endpoints.count, .seconds(2))
-        var attempts = AttemptHistory(isWrite: request.isWrite)
+        var attempts = AttemptHistory(isWrite: request.isWrite, idempotencyKey: request.idempotencyKey)
         var backoff = Backoff()
         while true {
             let roundStart = ContinuousClock.now
@@ -69,9 +69,8 @@ final class RequestSender: Sendable {
                 // A node that asked for a pause is skipped, because another one may be able to serve.
                 guard attempts.notBefore(endpoint) <= .now else { continue }
                 var request = request
-                if request.isWrite, !request.isIdempotent {
-                    request.headers.append(("Idempotency-Key", attempts.idempotencyKey))
-                }
+                let key: String? = request.isWrite && !request.isIdempotent ? attempts.idempotencyKey : nil
+                if let key { request.headers.append(("Idempotency-Key", key)) }
                 do {
                     try await endpoint.identity?.waitUntilReady(deadline: deadline)
                 } catch let error as ClientError {
@@ -85,8 +84,9 @@ final class RequestSender: Sendable {
                     : min(attemptTimeout ?? limit, remaining)
                 let result = try await attempt(
                     request, at: endpoint.with(token: token), share, wait, deadline)
-                if let response = try attempts.record(result, at: endpoint, token: token) {
+                if var response = try attempts.record(result, at: endpoint, token: token) {
                     preferred.store(configuration.endpoints.firstIndex(of: endpoint) ?? 0, ordering: .relaxed)
+                    response.idempotencyKey = key
                     return response
                 }
                 guard .now < lastStart else { throw attempts.error }
@@ -109,6 +109,32 @@ final class RequestSender: Sendable {
                 request, wait: max(.zero, min(wait - (.now - start), Self.pollTime)))
             if try isDone(response) || .now - start >= wait { return response }
         }
+    }
+
+    /// Sends one long poll, and repeats it for as long as an outage lasts. It must be safe to repeat.
+    func pollThroughOutage(_ request: ParleyRequest, wait: Duration = pollTime) async throws -> ParleyResponse
+    {
+        var isDisconnected: Bool = false
+        while true {
+            do {
+                let response: ParleyResponse = try await send(request, wait: wait)
+                if isDisconnected { await report(.restored(response.endpoint.url)) }
+                return response
+            } catch let error as ClientError where error.isTemporary {
+                if !isDisconnected { await report(.lost("\(error)")) }
+                isDisconnected = true
+                try await pause(after: error)
+            }
+        }
+    }
+
+    /// Sleeps before a failed call is repeated.
+    func pause(after error: ClientError) async throws {
+        var delay = Duration.milliseconds(500)
+        if case .refused(let problem) = error, let retryAfter = problem.retryAfter {
+            delay = max(delay, retryAfter.duration)
+        }
+        try await TransferThread.shared.sleep(until: .now + delay)
     }
 
     /// Calls the application's callback, which must not run on the ``TransferThread``.

@@ -7,13 +7,14 @@ from ._errors import (
     APIError,
     ClosedError,
     FinalError,
+    GapError,
     LostError,
     OutcomeUnknownError,
     ParleyError,
     UnavailableError,
 )
 from ._holds import Claim, Hold, Lease, Lock
-from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task
+from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task, TopicMessage
 
 __all__ = [
     "APIError",
@@ -24,6 +25,7 @@ __all__ = [
     "Client",
     "ClosedError",
     "FinalError",
+    "GapError",
     "Hold",
     "Instance",
     "Item",
@@ -36,6 +38,7 @@ __all__ = [
     "ParleyError",
     "Schedule",
     "Task",
+    "TopicMessage",
     "UnavailableError",
     "txn",
 ]

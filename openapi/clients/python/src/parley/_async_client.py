@@ -6,9 +6,9 @@ import socket
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
-from typing import Self
+from typing import Literal, Self
 
-from . import _services, _settings, _sigterm, _watch, txn
+from . import _services, _settings, _sigterm, _topics, _watch, txn
 from ._encoding import (
     JSONObject,
     duration,
@@ -21,11 +21,11 @@ from ._encoding import (
 from ._errors import APIError
 from ._holds import Lease, Lock
 from ._locks import hold_lease, hold_lock
-from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task
+from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task, TopicMessage
 from ._settings import FilePath
 from ._tls import TLSSource
 from ._tokens import TokenSource
-from ._transport import Query, Request, Transport, polls
+from ._transport import Query, Request, Response, Transport, polls
 from ._worker import DEFAULT_GRACE, Handler, Worker
 
 
@@ -276,7 +276,7 @@ class AsyncClient:
             "dedupe": dedupe,
         }
         request = Request("POST", f"/queues/{segment(queue)}", query, to_bytes(body), traceparent=traceparent)
-        return AddedID._parse(await self._send_fenced(request, fence))
+        return AddedID._parse((await self._send_fenced(request, fence)).json)
 
     async def receive(
         self, queue: str, *, wait: float = 0, visibility: float | None = None
@@ -290,10 +290,15 @@ class AsyncClient:
                 return Message._parse(queue, item)
         return None
 
-    async def ack(self, message: Message, *, fence: Lock | None = None) -> None:
-        """Removes a received message from its queue."""
-        query = {"receipt": message.receipt}
-        await self._write("POST", f"/queues/{segment(message.queue)}/ack", query, fence=fence)
+    async def ack(self, message: Message | TopicMessage, *, fence: Lock | None = None) -> None:
+        """Removes a message from its queue, or acknowledges a topic's message and all earlier ones."""
+        query: Query
+        if isinstance(message, TopicMessage):
+            path = _topics.subscriber_path(message.topic, message.subscriber)
+            query = {"offset": message.offset}
+        else:
+            path, query = f"/queues/{segment(message.queue)}", {"receipt": message.receipt}
+        await self._write("POST", f"{path}/ack", query, fence=fence)
 
     async def nack(self, message: Message, *, delay: float | None = None) -> None:
         """Returns a received message to its queue."""
@@ -304,6 +309,57 @@ class AsyncClient:
         """Hides a received message for `visibility` from now."""
         query = {"receipt": message.receipt, "visibility": duration(visibility)}
         await self._write("POST", f"/queues/{segment(message.queue)}/extend", query)
+
+    # Topics
+
+    async def publish(
+        self, topic: str, body: str | bytes, *, fence: Lock | None = None, traceparent: str | None = None
+    ) -> int:
+        """Adds a message to a topic, and returns its offset."""
+        request = Request("POST", f"/topics/{segment(topic)}", {}, to_bytes(body), traceparent=traceparent)
+        return int((await self._send_fenced(request, fence)).json["offset"])
+
+    def subscribe(
+        self,
+        topic: str,
+        subscriber: str,
+        *,
+        start: Literal["oldest", "next"] = "oldest",
+        include_gaps: bool = False,
+        max_outage: float | None = None,
+    ) -> AsyncGenerator[TopicMessage, None]:
+        """Yields each message after the subscriber's cursor once. Only acknowledgements move the cursor.
+
+        The iteration creates a missing subscriber at `start`, and reconnects for `max_outage`, or
+        indefinitely. If retention has removed unread messages, it raises `GapError`, or with `include_gaps`
+        yields a message whose `is_gap` is true.
+        """
+        return _topics.messages(
+            _topics.batches(self._transport, topic, subscriber, start, include_gaps, max_outage)
+        )
+
+    async def unsubscribe(self, topic: str, subscriber: str, *, fence: Lock | None = None) -> None:
+        """Deletes a subscriber with its cursor."""
+        await self._write("DELETE", _topics.subscriber_path(topic, subscriber), {}, fence=fence)
+
+    async def request(
+        self,
+        topic: str,
+        body: str | bytes,
+        *,
+        wait: float = 10,
+        fence: Lock | None = None,
+        traceparent: str | None = None,
+    ) -> bytes | None:
+        """Publishes a request, and returns the first reply. Returns None if `wait` passes first."""
+        path = f"/topics/{segment(topic)}/request"
+        request = Request("POST", path, {}, to_bytes(body), traceparent=traceparent)
+        return await _topics.reply(self._transport, request, wait, lambda it: self._send_fenced(it, fence))
+
+    async def reply(self, message: TopicMessage, body: str | bytes, *, fence: Lock | None = None) -> bool:
+        """Replies to a request without acknowledging it. Returns False if it already had a reply."""
+        path, query = f"/topics/{segment(message.topic)}/reply", {"offset": message.offset}
+        return "duplicate" not in await self._write("POST", path, query, to_bytes(body), fence=fence)
 
     # Tasks
 
@@ -339,7 +395,7 @@ class AsyncClient:
             dedupe=dedupe,
         )
         request = Request("POST", "/tasks", {}, to_json(body), traceparent=traceparent)
-        return AddedID._parse(await self._send_fenced(request, fence))
+        return AddedID._parse((await self._send_fenced(request, fence)).json)
 
     async def task(self, task_id: str, *, wait: float = 0) -> Task:
         """Returns a task's state, after waiting up to `wait` for it to finish."""
@@ -481,14 +537,14 @@ class AsyncClient:
     async def _write(
         self, method: str, path: str, query: Query, body: bytes | None = None, *, fence: Lock | None = None
     ) -> JSONObject:
-        return await self._send_fenced(Request(method, path, query, body), fence)
+        return (await self._send_fenced(Request(method, path, query, body), fence)).json
 
-    async def _send_fenced(self, request: Request, fence: Lock | None) -> JSONObject:
+    async def _send_fenced(self, request: Request, fence: Lock | None) -> Response:
         if fence is not None:
             fence.check()
             request = replace(request, query={**request.query, "fence": fence._fence})
         try:
-            return (await self._transport.send(request)).json
+            return await self._transport.send(request)
         except APIError as error:
             if fence is not None and error.code == "fence_stale":
                 fence._end(str(error))

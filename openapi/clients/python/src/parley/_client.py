@@ -5,13 +5,14 @@ import functools
 import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
-from typing import Concatenate, ParamSpec, Self, TypeVar
+from typing import Concatenate, Literal, ParamSpec, Self, TypeVar
 
-from . import _sigterm
+from . import _sigterm, _topics
 from ._async_client import AsyncClient
 from ._errors import ClosedError
 from ._holds import Claim
 from ._loop import LoopThread
+from ._models import TopicMessage
 from ._settings import FilePath
 from ._threads import HandlerThreads
 from ._worker import DEFAULT_GRACE, HANDLER_GRACE
@@ -117,6 +118,10 @@ class Client:
     ack = _call(AsyncClient.ack)
     nack = _call(AsyncClient.nack)
     extend = _call(AsyncClient.extend)
+    publish = _call(AsyncClient.publish)
+    request = _call(AsyncClient.request)
+    reply = _call(AsyncClient.reply)
+    unsubscribe = _call(AsyncClient.unsubscribe)
     add_task = _call(AsyncClient.add_task)
     task = _call(AsyncClient.task)
     cancel_task = _call(AsyncClient.cancel_task)
@@ -131,6 +136,22 @@ class Client:
     create_namespace = _call(AsyncClient.create_namespace)
     delete_namespace = _call(AsyncClient.delete_namespace)
     namespaces = _call(AsyncClient.namespaces)
+
+    def subscribe(
+        self,
+        topic: str,
+        subscriber: str,
+        *,
+        start: Literal["oldest", "next"] = "oldest",
+        include_gaps: bool = False,
+        max_outage: float | None = None,
+    ) -> Generator[TopicMessage, None, None]:
+        transport = self._client._transport
+        return self._loop.flatten(
+            _topics.batches(transport, topic, subscriber, start, include_gaps, max_outage)
+        )
+
+    subscribe.__doc__ = AsyncClient.subscribe.__doc__
 
     def work(
         self,

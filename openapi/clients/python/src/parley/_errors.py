@@ -38,6 +38,18 @@ class LostError(ParleyError):
     """A lease, lock, leadership or task claim is no longer held."""
 
 
+class GapError(ParleyError):
+    """A topic's retention removed the messages up to `offset` before the subscriber got them."""
+
+    def __init__(self, topic: str, offset: int) -> None:
+        super().__init__(topic, offset)
+        self.topic = topic
+        self.offset = offset
+
+    def __str__(self) -> str:
+        return f"the topic {self.topic!r} has removed unread messages up to the offset {self.offset}"
+
+
 class ClosedError(ParleyError):
     """The client was closed."""
 

@@ -104,9 +104,8 @@ class LoopThread:
         if os.getpid() != self._runner.pid:
             raise RuntimeError("a client cannot be used after a fork; create one in each process")
         with self._mutex:
+            self._require_open()
             is_finishing = threading.get_ident() in self._finishing
-            if self._runner.has_ended or (self._is_closed and not is_finishing):
-                raise ClosedError("the client is closed")
             future = asyncio.run_coroutine_threadsafe(self._tracked(call, is_finishing), self._runner.loop)
             if not is_finishing:
                 self._calls.add(future)
@@ -119,6 +118,10 @@ class LoopThread:
             with self._mutex:
                 self._calls.discard(future)
 
+    def _require_open(self) -> None:
+        if self._runner.has_ended or (self._is_closed and threading.get_ident() not in self._finishing):
+            raise ClosedError("the client is closed")
+
     def iterate(self, generator: AsyncGenerator[T, None]) -> Generator[T, None, None]:
         """If the caller drops the iterator, asyncio closes `generator` on the loop."""
 
@@ -129,6 +132,13 @@ class LoopThread:
         with suppress(StopAsyncIteration):
             while True:
                 yield self.run(step)
+
+    def flatten(self, batches: AsyncGenerator[list[T], None]) -> Generator[T, None, None]:
+        """Switches threads once for each batch, because a switch costs far more than an element."""
+        for batch in self.iterate(batches):
+            for element in batch:
+                self._require_open()
+                yield element
 
     @contextmanager
     def enter(self, context: Callable[[], AbstractAsyncContextManager[T]]) -> Generator[T, None, None]:

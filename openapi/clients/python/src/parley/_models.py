@@ -1,7 +1,7 @@
 """The results of reads."""
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal, Self
 
@@ -115,6 +115,36 @@ class Message:
     def _parse(cls, queue: str, fields: JSONObject) -> Self:
         body = bytes_field(fields, "body")
         return cls(queue, fields["id"], body, fields["attempt"], fields["receipt"], fields.get("traceparent"))
+
+
+@dataclass(frozen=True, slots=True)
+class TopicMessage:
+    """A message of a subscription. If `is_gap`, it replaces the removed messages up to `offset`."""
+
+    topic: str
+    subscriber: str
+    offset: int
+    body: bytes
+    time: datetime | None
+    is_request: bool
+    is_gap: bool
+    traceparent: str | None
+    # The cursor's offset once all earlier messages are acknowledged.
+    _after: int = field(repr=False, compare=False)
+
+    @classmethod
+    def _parse(cls, topic: str, subscriber: str, after: int, fields: JSONObject) -> Self:
+        return cls(
+            topic,
+            subscriber,
+            fields["offset"],
+            bytes_field(fields, "body"),
+            datetime.fromisoformat(fields["time"]) if "time" in fields else None,
+            fields.get("request", False),
+            fields.get("gap", False),
+            fields.get("traceparent"),
+            after,
+        )
 
 
 @dataclass(frozen=True, slots=True)

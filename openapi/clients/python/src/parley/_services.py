@@ -8,9 +8,8 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 
 from ._encoding import JSONObject, segment
-from ._errors import APIError, ClosedError, ParleyError, UnavailableError
+from ._errors import APIError, ClosedError, ParleyError
 from ._models import Instance
-from ._retry import is_transient
 from ._transport import POLL_SECONDS, Request, Transport
 
 logger = logging.getLogger("parley")
@@ -45,20 +44,7 @@ async def follow(
         last = instances(fields)  # The caller may change its own list.
         while instances(fields) == last:
             poll = replace(request, query={**request.query, "after": fields["index"]}, wait=POLL_SECONDS)
-            fields = await _poll(transport, poll, max_outage)
-
-
-async def _poll(transport: Transport, request: Request, max_outage: float | None) -> JSONObject:
-    started = time.monotonic()
-    while True:
-        try:
-            return (await transport.send(request, timeout=max_outage or None)).json
-        except (UnavailableError, APIError) as error:
-            is_final = isinstance(error, APIError) and not is_transient(error)
-            if is_final or (max_outage is not None and time.monotonic() - started >= max_outage):
-                raise
-            logger.warning("cannot read %s: %s", request.path, error)
-            await asyncio.sleep(1)
+            fields = (await transport.poll(poll, max_outage)).json
 
 
 @asynccontextmanager

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import logging
 import re
 import ssl
 import time
@@ -14,13 +15,14 @@ from urllib.parse import quote
 import httpx
 
 from ._encoding import JSONObject, duration, to_bytes
-from ._errors import APIError, ClosedError
+from ._errors import APIError, ClosedError, UnavailableError
 from ._identity import IdentityLogin, LoginPendingError, LoginRefusedError
 from ._retry import Attempts, Failure, is_transient, rejection
 from ._settings import without_namespace
 from ._tls import TLSSource
 from ._tokens import TokenSource
 
+logger = logging.getLogger("parley")
 # A paused node looks like one that has nothing to report, so long waits are split into short polls.
 POLL_SECONDS = 3.0
 _FIRST_ATTEMPT_SECONDS = 2.0
@@ -68,6 +70,8 @@ class Request:
 class Response:
     json: JSONObject
     headers: httpx.Headers
+    # The request as it was last sent, since a retry may have changed its idempotency key.
+    request: Request
 
 
 def parse_object(data: bytes | bytearray) -> JSONObject:
@@ -176,15 +180,27 @@ class Transport:
                         self.open(request, endpoint, limit) as response,
                     ):
                         body = await response.aread()
-                        return Response(
-                            {} if response.status_code == 204 else parse_object(body), response.headers
-                        )
+                        fields = {} if response.status_code == 204 else parse_object(body)
+                        return Response(fields, response.headers, request)
                 except TimeoutError:
                     failure = httpx.ReadTimeout("the deadline passed")
                 except (APIError, httpx.RequestError) as error:
                     failure = error
             await self.prepare_retry(failure, endpoint, attempts)
             request = replace(request, id=attempts.idempotency_key or request.id)
+
+    async def poll(self, request: Request, max_outage: float | None) -> Response:
+        """Sends a long poll, and repeats it during an outage, for `max_outage` or indefinitely."""
+        started = time.monotonic()
+        while True:
+            try:
+                return await self.send(request, timeout=max_outage or None)
+            except (UnavailableError, APIError) as error:
+                is_final = isinstance(error, APIError) and not is_transient(error)
+                if is_final or (max_outage is not None and time.monotonic() - started >= max_outage):
+                    raise
+                logger.warning("cannot read %s: %s", request.path, error)
+                await asyncio.sleep(1)
 
     @asynccontextmanager
     async def _slot(self, attempts: Attempts) -> AsyncGenerator[None, None]:

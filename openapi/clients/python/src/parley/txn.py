@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, Self
 
 from ._encoding import JSONObject, milliseconds, to_base64, without_none
-from ._models import Item, Message
+from ._models import Item, Message, TopicMessage
 
 Comparison = Literal["eq", "ne", "lt", "le", "gt", "ge"]
 
@@ -20,7 +20,7 @@ class Guard:
 class Operation:
     """A read or a write, in the JSON format of `POST /txn`."""
 
-    name: Literal["get", "put", "delete", "incr", "enqueue", "ack"]
+    name: Literal["get", "put", "delete", "incr", "enqueue", "ack", "publish", "advance"]
     fields: JSONObject
 
 
@@ -48,6 +48,8 @@ def _result(name: str, result: Any) -> Item | int | str | None:
             return int(result["deleted"])
         case "incr":
             return int(result["value"])
+        case "publish" | "advance":
+            return int(result["offset"])
         case _:
             return str(result["id"])
 
@@ -101,3 +103,17 @@ def send(queue: str, body: str | bytes) -> Operation:
 def ack(message: Message) -> Operation:
     """Acknowledges a message. The result is its ID."""
     return Operation("ack", {"queue": message.queue, "receipt": message.receipt})
+
+
+def publish(topic: str, body: str | bytes) -> Operation:
+    """Adds a message to a topic. The result is its offset."""
+    return Operation("publish", {"topic": topic, "body_b64": to_base64(body)})
+
+
+def advance(message: TopicMessage, *, first: TopicMessage | None = None) -> Operation:
+    """Acknowledges a topic's message, or all from `first` to it. The result is its offset.
+
+    The transaction fails with `cursor_moved` unless they are the next ones to be acknowledged.
+    """
+    cursor = {"topic": message.topic, "subscriber": message.subscriber}
+    return Operation("advance", cursor | {"offset": message.offset, "after": (first or message)._after})
