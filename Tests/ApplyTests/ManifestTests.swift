@@ -61,6 +61,7 @@ func failure<Value>(of body: () throws -> Value) -> String {
         ("keys: &a\n  b: *a", "2: the alias *a has no complete anchor"),
         ("removed: {roles: [r]}", "1: 'removed' needs an 'owner'"),
         ("owner: a\nremoved: {queues: [q]}", "2: unknown field 'queues' in 'removed'"),
+        ("owner: a\nremoved: {topics: [t]}", "2: unknown field 'topics' in 'removed'"),
         ("owner: a\nremoved: {roles: r}", "2: 'roles' must be a list"),
         (
             "owner: a\nremoved: {keys: [k]}\n---\nkeys: {k: v}",

@@ -17,7 +17,9 @@ import Testing
         return message + details.joined(separator: ", ")
     }
 
-    @Test(arguments: ["users: {u: {}}", "keys: {k: v}", "queues: {q: {}}", "namespace: {name: n}"])
+    @Test(arguments: [
+        "users: {u: {}}", "keys: {k: v}", "queues: {q: {}}", "topics: {t: {}}", "namespace: {name: n}",
+    ])
     func `only its owner changes a resource`(text: String) {
         let owned: String = "owner: a\n\(text)"
         #expect(result(owned, ownedBy: "a", differs: true) == "- x")

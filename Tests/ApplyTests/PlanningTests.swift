@@ -32,6 +32,7 @@ import Testing
 
     @Test(arguments: [
         ("queues: {q: {visibility_ms: 30000, order: fifo}}", "queues: {q: {}}"),
+        ("topics: {t: {retention_ms: 604800000, max_bytes: 64MiB}}", "topics: {t: {}}"),
         ("users: {u: {roles: [], max_token_ttl: 1h}}", "users: {u: {max_token_ttl: 60m}}"),
         ("quotas: {a/: {max_bytes: 1024}}", "quotas: {a/: {max_bytes: 1KiB}}"),
         (

@@ -23,7 +23,7 @@ FORWARDING_FILE = "LabSubcommands.swift"
 # The routes that apply a namespace, or reject one. All others ignore it.
 SCOPED = re.compile(
     r"/ns/team/(kv|txn|watch|diff|compact|leases|locks|elections|semaphores|queues|barriers|groups|tasks"
-    r"|workers|schedules|jobs|snapshots|leader|transitions|verify|services|members(?!.*check-stop)"
+    r"|topics|workers|schedules|jobs|snapshots|leader|transitions|verify|services|members(?!.*check-stop)"
     r"|auth/(quotas|check|whoami)|messages|inbox|participants|broadcast|events|state)\b"
     r"|/ns/team(\?|$)"
 )

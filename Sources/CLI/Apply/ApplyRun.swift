@@ -60,9 +60,9 @@ package struct ApplyRun {
     package var unconfirmedDeletions: String? {
         let ids: [ResourceID] = plan.changes.filter { manifest.removed[$0.id] == nil }
             .flatMap { plan.deletions(by: $0) }.filter { manifest.removed[$0] == nil }
-        let queues: [ResourceID] = plan.cascades.filter { $0.value.contains(where: \.needsConfirmation) }.keys
-            .sorted()
-        let names: [String] = ids.map { "the \($0)" } + queues.map { "messages of the \($0)" }
+        let trimmed: [ResourceID] = plan.cascades.filter { $0.value.contains(where: \.needsConfirmation) }
+            .keys.sorted()
+        let names: [String] = ids.map { "the \($0)" } + trimmed.map { "messages of the \($0)" }
         guard let first = names.first else { return nil }
         let others: Int = Set(names).count - 1
         return first + (others == 0 ? "" : " and \(others) more")

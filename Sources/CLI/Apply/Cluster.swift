@@ -40,6 +40,17 @@ package final class Cluster {
         }
     }
 
+    /// Returns the status of a list's first page. It is 404 if the nodes predate the route.
+    func status(of path: String, in store: String = Namespace.defaultName) throws -> Int {
+        let target: String = store == Namespace.defaultName ? path : ParleyRequest.path("/ns", store, path)
+        do throws(ClientError) {
+            return try client.perform(ParleyRequest("GET", target, query: [("limit", "1")])).status
+        } catch {
+            let failure: CommandFailure = CommandFailure(error)
+            throw CommandFailure(failure.code, "GET \(target): \(failure.message)")
+        }
+    }
+
     func get(
         _ path: String, query: [(name: String, value: String?)] = [],
         from store: String = Namespace.defaultName, tolerating tolerated: [Int] = []

@@ -3,6 +3,7 @@ import Store
 /// A cluster's settings, as the documents that `Manifest` reads. Keys are left out: they may hold secrets.
 package struct SettingsExport {
     private var documents: [Tree] = []
+    package private(set) var warnings: [String] = []
 
     /// Exports the whole cluster, or only one namespace.
     package init(of cluster: Cluster, namespace: String?) throws {
@@ -34,6 +35,7 @@ package struct SettingsExport {
         // Declared elsewhere, such a user would be a local one, and block the login of its name.
         var issuersUsers: Set<String> = []
         for kind in kinds {
+            if kind == .topic, try !canListTopics(in: layout, of: cluster) { continue }
             var members: [Tree.Member] = []
             for item in try cluster.list(kind, from: kind == .quota ? layout.stores[0] : layout.name) {
                 if kind == .user, item.value.isFromIssuer { issuersUsers.insert(item.name) }
@@ -52,5 +54,14 @@ package struct SettingsExport {
             }
         }
         documents.append(Tree(.mapping(sections)))
+    }
+
+    /// Release 0.5.0 has no topics, and the roles that were written for it have no grants on them.
+    private mutating func canListTopics(in layout: Layout, of cluster: Cluster) throws -> Bool {
+        let status: Int = try cluster.status(of: Kind.topic.path, in: layout.name)
+        if status == Status.forbidden {
+            warnings.append("the topics of '\(layout.name)' are omitted: listing them needs read=topics")
+        }
+        return status != Status.forbidden && status != Status.notFound
     }
 }

@@ -15,7 +15,7 @@ package func clientCommands(namespaces: any ParsableCommand.Type) -> [CommandGro
             name: "Coordination",
             subcommands: [
                 LockSubcommand.self, ElectSubcommand.self, SemaphoreSubcommand.self, LeaseCommands.self,
-                QueueSubcommand.self,
+                QueueSubcommand.self, TopicSubcommand.self,
                 BarrierSubcommand.self, GroupCommands.self, JobSubcommand.self, ServiceSubcommand.self,
             ]),
         CommandGroup(

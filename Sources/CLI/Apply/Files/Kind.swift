@@ -5,12 +5,12 @@ import Store
 /// The kinds of resources. Each may refer to earlier ones, so they are written in this order and pruned in
 /// the opposite one.
 enum Kind: String, CaseIterable {
-    case namespace, issuer, role, user, binding, limit, quota, queue, schedule, key
+    case namespace, issuer, role, user, binding, limit, quota, queue, topic, schedule, key
 
     /// The kinds that belong to the cluster's access control.
     static let access: [Kind] = [.issuer, .role, .user, .binding, .limit]
     /// The settings that each namespace has for itself.
-    static let local: [Kind] = [.quota, .queue, .schedule]
+    static let local: [Kind] = [.quota, .queue, .topic, .schedule]
 
     /// The field of a document.
     var section: String { self == .namespace ? rawValue : rawValue + "s" }
@@ -18,14 +18,17 @@ enum Kind: String, CaseIterable {
     /// The name in owner labels and transactions.
     var word: String { self == .limit ? section : rawValue }
 
-    /// Deleting a namespace or a queue would delete its data.
-    var isPrunable: Bool { self != .namespace && self != .queue }
+    /// Deleting a namespace, a queue or a topic would delete its data.
+    var isPrunable: Bool { self != .namespace && !holdsMessages }
+
+    /// Such a resource is on the shard that its name selects.
+    var holdsMessages: Bool { self == .queue || self == .topic }
 
     var path: String {
         switch self {
         case .namespace: "/ns"
         case .key: "/kv"
-        case .queue, .schedule: "/\(section)"
+        case .queue, .topic, .schedule: "/\(section)"
         case .issuer, .role, .user, .binding, .limit, .quota: "/auth/\(section)"
         }
     }
@@ -36,7 +39,7 @@ enum Kind: String, CaseIterable {
         case .limit: "user"
         case .quota: "prefix"
         case .schedule, .key: rawValue
-        case .namespace, .issuer, .role, .user, .binding, .queue: "name"
+        case .namespace, .issuer, .role, .user, .binding, .queue, .topic: "name"
         }
     }
 
@@ -71,6 +74,7 @@ enum Kind: String, CaseIterable {
                 "visibility_ms": .integer, "max_attempts": .integer, "dead_letter": .text,
                 "max_length": .integer, "retention_ms": .integer, "order": .text,
             ])
+        case .topic: .object(["retention_ms": .integer, "max_bytes": .size])
         case .schedule:
             .object([
                 "cron": .text, "time_zone": .text, "overlap": .text, "task": Self.task, "paused": .flag,

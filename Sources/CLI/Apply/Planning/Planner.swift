@@ -20,6 +20,11 @@ struct Planner {
         self.ownership = ownership
         labels = OwnerLabels(of: cluster)
         let resources: [Resource] = manifest.resources
+        if let topic = resources.first(where: { $0.id.kind == .topic }),
+            try cluster.status(of: Kind.topic.path) == Status.notFound
+        {
+            throw topic.failure("the cluster has no topics: upgrade it first")
+        }
         for resource in resources where resource.id.kind == .namespace { try planNamespace(resource) }
         try findNamespaces()
         for kind in Kind.access + Kind.local {
@@ -218,7 +223,7 @@ struct Planner {
                 continue
             }
             let owner: String? = try labels.owner(
-                of: resource, in: id.kind == .queue ? layout.store(of: id.bytes) : store)
+                of: resource, in: id.kind.holdsMessages ? layout.store(of: id.bytes) : store)
             let wanted: Change? = difference(of: resource, from: current.body)
             guard let change = try ownership.authorize(wanted, of: resource, ownedBy: owner) else { continue }
             try check(change, of: resource, against: current.body)
@@ -247,6 +252,13 @@ struct Planner {
             cascades[change.id] = [
                 Cascade(text: "expires messages that have waited longer", needsConfirmation: true)
             ]
+        }
+        // A shorter retention_ms removes nothing at once, because it restarts the messages' ages.
+        if change.fields.contains("max_bytes"), state["messages"]?.integer ?? 0 > 1,
+            let put = ServerRules.operation(resource.id, resource.settings)?.action as? PutTopic,
+            state["bytes"]?.integer ?? 0 > put.retention.maxBytes
+        {
+            cascades[change.id] = [Cascade(text: "drops the oldest messages", needsConfirmation: true)]
         }
     }
 
@@ -371,7 +383,7 @@ struct Planner {
                     tolerating: [Status.preconditionFailed] + (isResized ? [Status.insufficientStorage] : []))
             case .namespace: needed = [("admin", "cluster")]
             case .issuer, .role, .user, .binding, .limit, .quota: needed = [("admin", "auth")]
-            case .queue, .schedule:
+            case .queue, .topic, .schedule:
                 let settings: Tree? = manifest.declared[id]?.settings
                 needed = [("write", "\(id.kind.section):\(id.name)")]
                 if let queue = settings?["dead_letter"]?.text { needed.append(("write", "queues:\(queue)")) }

@@ -13,7 +13,7 @@ struct ApplyCommand: ParsableCommand {
               parley apply -f teams/ --dry-run --exit-code
 
             A file has any of owner, namespace, issuers, roles, users, bindings, limits, quotas, queues, \
-            schedules, keys and removed:
+            topics, schedules, keys and removed:
               owner: platform
               namespace: {name: shop}
               queues: {orders: {max_attempts: 5}}
@@ -32,7 +32,9 @@ struct ApplyCommand: ParsableCommand {
     var file: [String]
     @Flag(help: "Only list the changes.") var dryRun: Bool = false
     @Flag(help: "With --dry-run, exit with 4 if there are changes.") var exitCode: Bool = false
-    @Flag(help: "Delete what the files' owners own and no longer declare, except namespaces and queues.")
+    @Flag(
+        help: "Delete what the files' owners own and no longer declare, except namespaces, queues and topics."
+    )
     var prune: Bool = false
     @Flag(help: "Take over the declared resources that have another owner, or none.") var adopt: Bool = false
     @Flag(help: "Delete without asking, even what is not listed in removed.") var yes: Bool = false
@@ -84,8 +86,8 @@ struct ExportSettingsCommand: ParsableCommand {
               parley export-settings > cluster.yaml
               parley export-settings --ns shop --json
 
-            Omits passwords, tokens and keys. With a namespace, prints only its own settings, quotas, queues \
-            and schedules.
+            Omits passwords, tokens and keys. With a namespace, prints only its own settings, quotas, \
+            queues, topics and schedules.
             """)
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -94,6 +96,7 @@ struct ExportSettingsCommand: ParsableCommand {
         let client: ClusterClient<CurlTransport> = try connection.client()
         let export: SettingsExport = try SettingsExport(
             of: Cluster(client), namespace: client.endpoints[0].namespace)
+        for warning in export.warnings { printWarning(warning) }
         Terminal.line(connection.json ? export.json : export.yaml)
     }
 }

@@ -1,0 +1,213 @@
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+import Primitives
+
+struct TopicSubcommand: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "topic",
+        abstract: "Publish messages to all subscribers of a topic.",
+        discussion: """
+              parley topic subscribe orders billing
+              parley topic publish orders hello
+              parley topic read orders --subscriber billing --follow --ack
+              parley topic set orders --retention 24h --max-bytes 64MiB
+            """,
+        subcommands: [
+            TopicPublish.self, TopicRead.self, Subscribe.self, Unsubscribe.self, Subscribers.self,
+            Acknowledge.self, TopicRequest.self, TopicReply.self, ListTopics.self, Show.self,
+            Configure.self, Remove.self,
+        ])
+
+    struct Subscribe: ParsableCommand {
+        enum Start: String, CaseIterable, ExpressibleByArgument { case oldest, next }
+
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "subscribe", abstract: "Create a subscriber, and the topic if needed.",
+            discussion: "An existing subscriber keeps its cursor, unless --after moves it.")
+        @Argument(help: "The topic.") var topic: String
+        @Argument(help: "The subscriber.") var subscriber: String
+        @Option(help: "A new subscriber's first message. (default: oldest)") var start: Start?
+        @Option(help: ArgumentHelp("Put the cursor after this offset.", valueName: "offset"))
+        var after: UInt64?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func validate() throws {
+            if start != nil, after != nil { throw ValidationError("use either --start or --after") }
+        }
+
+        func run() throws {
+            var request: ParleyRequest = ParleyRequest(
+                "PUT", ParleyRequest.path(topic: topic, subscriber: subscriber),
+                query: queryItems(("start", start?.rawValue), ("after", after?.description)))
+            // A repeated move would undo the acknowledgements since the first one.
+            request.isIdempotent = after == nil
+            try sendAndPrint(request, connection)
+        }
+    }
+
+    struct Unsubscribe: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "unsubscribe", abstract: "Delete a subscriber with its cursor.")
+        @Argument(help: "The topic.") var topic: String
+        @Argument(help: "The subscriber.") var subscriber: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(
+                ParleyRequest("DELETE", ParleyRequest.path(topic: topic, subscriber: subscriber)), connection)
+        }
+    }
+
+    struct Subscribers: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "subscribers", abstract: "List a topic's subscribers, and how far each is behind.")
+        @Argument(help: "The topic.") var topic: String
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try list(
+                ParleyRequest("GET", ParleyRequest.path("/topics", topic, "/subscribers")), as: .subscribers,
+                output, connection)
+        }
+    }
+
+    struct Acknowledge: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "ack", abstract: "Acknowledge all of a subscriber's messages up to an offset.")
+        @Argument(help: "The topic.") var topic: String
+        @Argument(help: "The subscriber.") var subscriber: String
+        @Argument(help: "The offset of the last processed message.") var offset: UInt64
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(.acknowledgement(of: offset, topic: topic, subscriber: subscriber), connection)
+        }
+    }
+
+    struct ListTopics: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "list", abstract: "List the topics.")
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws { try list(ParleyRequest("GET", "/topics"), as: .topics, output, connection) }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "show", abstract: "Show a topic's settings and size.")
+        @Argument(help: "The topic.") var topic: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/topics", topic)), connection)
+        }
+    }
+
+    struct Configure: ParsableCommand {
+        private static let maxAttempts: Int = 5
+
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "set", abstract: "Create or configure a topic; omitted settings are kept.",
+            discussion: "Keeping a setting needs read permission on the topic, besides write.")
+        @Argument(help: "The topic.") var topic: String
+        @Option(help: ArgumentHelp("Drop messages older than this; 7d in a new topic.", valueName: "time"))
+        var retention: DurationArgument?
+        @Option(
+            help: ArgumentHelp(
+                "Drop the oldest messages beyond this size; 64MiB in a new topic.", valueName: "size"))
+        var maxBytes: ByteSize?
+        @OptionGroup var creation: CreationOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            guard !creation.ifAbsent, retention == nil || maxBytes == nil else {
+                return try creation.send(put(keeping: nil), topic, connection)
+            }
+            for _ in 0..<Self.maxAttempts {
+                let request: ParleyRequest = try conditionalPut()
+                do throws(CommandFailure) { return try sendAndPrint(request, connection) } catch {
+                    guard error.code == .preconditionFailed else { throw error }
+                }
+            }
+            throw CommandFailure(.preconditionFailed, "other clients keep changing the topic's settings")
+        }
+
+        /// A PUT replaces both settings, so it must fail if the one that it repeats has changed.
+        private func conditionalPut() throws(CommandFailure) -> ParleyRequest {
+            var client: ClusterClient<CurlTransport> = try connection.client()
+            do throws(ClientError) {
+                let current: ParleyResponse = try client.sendChecked(
+                    ParleyRequest("GET", ParleyRequest.path("/topics", topic)))
+                var request: ParleyRequest = put(keeping: try current.json())
+                if let etag = current.header("etag") { request.headers.append(("If-Match", etag)) }
+                return request
+            } catch {
+                guard case .refused(let problem) = error, problem.code == "topic_not_found" else {
+                    throw CommandFailure(error)
+                }
+                var request: ParleyRequest = put(keeping: nil)
+                request.headers.append(("If-None-Match", "*"))
+                return request
+            }
+        }
+
+        private func put(keeping current: JSONValue?) -> ParleyRequest {
+            let milliseconds: UInt64? = retention.map { UInt64(clamping: $0.span.milliseconds) }
+            let bytes: UInt64? = maxBytes.map { UInt64(clamping: $0.bytes) }
+            var json: JSONWriter = JSONWriter()
+            json.beginObject()
+            if let value = milliseconds ?? current?.number("retention_ms") {
+                json.field("retention_ms", value)
+            }
+            if let value = bytes ?? current?.number("max_bytes") { json.field("max_bytes", value) }
+            json.endObject()
+            return .json("PUT", ParleyRequest.path("/topics", topic), json.take())
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "delete", abstract: "Delete a topic with its messages and subscribers.")
+        @Argument(help: "The topic.") var topic: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/topics", topic)), connection)
+        }
+    }
+}
+
+extension ParleyRequest {
+    /// Returns a path below a subscriber, or below the topic if there is none.
+    static func path(topic: String, subscriber: String?, _ rest: String = "") -> String {
+        guard let subscriber else { return path("/topics", topic, rest) }
+        return path(path("/topics", topic, "/subscribers"), subscriber, rest)
+    }
+
+    static func acknowledgement(of offset: UInt64, topic: String, subscriber: String) -> ParleyRequest {
+        var request: ParleyRequest = ParleyRequest(
+            "POST", path(topic: topic, subscriber: subscriber, "/ack"), query: [("offset", "\(offset)")])
+        // It never moves the cursor back.
+        request.isIdempotent = true
+        return request
+    }
+}
+
+extension Table {
+    static let topics: Table = Table(
+        noun: "topic",
+        columns: [
+            ("TOPIC", "name"), ("MESSAGES", "messages"), ("BYTES", "bytes"), ("AT MOST", "max_bytes"),
+            ("RETENTION", "retention_ms"), ("DROPPED", "dropped"), ("LAST OFFSET", "last_offset"),
+        ])
+    static let subscribers: Table = Table(
+        noun: "subscriber",
+        columns: [
+            ("SUBSCRIBER", "name"), ("OFFSET", "offset"), ("LAG", "lag"), ("GAP", "gap"),
+            ("OLDEST", "oldest_published_at"),
+        ])
+}
