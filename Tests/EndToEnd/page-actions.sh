@@ -82,7 +82,7 @@ sees "JSON is indented without changing numbers or strings" 'text("#value") === 
 press "Show raw"
 sees "the raw value is available" 'text("#value").startsWith("{\"id\":1")'
 
-say "tasks, jobs, queues and locks"
+say "tasks, jobs, queues, topics and locks"
 many 30 "$(url 1)/tasks" --json '{"kind":"thumb"}'
 task=$(api POST /tasks --json '{"kind":"mail","max_attempts":1}' | jq -r .id)
 send POST "/tasks/$task/fail?token=$(api POST '/tasks/claim?worker=w&kinds=mail' | jq .token)" -d '<i>no route</i>'
@@ -127,6 +127,26 @@ sees "a purge needs the queue's name" 'text("dialog .problem").includes("does no
 fill '[name=confirm]' events
 confirm
 same "a queue is purged" 0 "$(field /queues/events .ready)"
+
+send PUT /topics/orders --json '{"max_bytes":1024}'
+send PUT /topics/orders/subscribers/slow
+many 20 "$(url 1)/topics/orders" -d m
+send PUT '/topics/orders/subscribers/current?start=next'
+send POST /topics/scratch -d 1
+view topics
+press orders orders
+sees "a subscriber with a gap comes first" '/^slow gap/.test(text(".more table:first-of-type tbody")) && all(".more .badge").length === 1'
+press Publish orders
+fill '[name=body]' '<i>é'
+submit
+page until 'text("dialog").includes("Published at offset")'
+dismiss
+same "a message is published" '<i>é' "$(field /topics/orders/subscribers/current/messages '.items[].body')"
+sees "and raises the lag" 'all(".more tr").find((row) => row.textContent.startsWith("current")).cells[2].textContent === "1"'
+press Delete scratch
+fill '[name=confirm]' scratch
+confirm
+same "a topic is deleted" orders "$(field /topics '.items[].name')"
 
 send PUT /services/api/a --json '{"address":"10.0.0.6","tags":["public"]}'
 send PUT /services/web/a --json '{"address":"fd00::7","port":80}'
@@ -283,7 +303,7 @@ same "signing out does not revoke a pasted token" root "$(field /auth/whoami .us
 fill '[name=password]' correct-horse
 submit '#signin'
 page until 'text(".who").includes("zoe")'
-for name in members tasks queues backups; do
+for name in members tasks queues topics backups; do
     view "$name"
     sees "a reader has no actions in $name" 'text("tbody") && !text(".actions button, main header button")'
 done

@@ -26,6 +26,8 @@ make -X POST "$P/elections/scheduler/campaign?candidate=w1&ttl=1h"
 make -X PUT "$P/semaphores/gpu?permits=3"
 make -X POST "$P/barriers/start/arrive?member=w1&parties=3"
 make "$P/queues/mail" --data-binary "$evil"
+make -X PUT "$P/topics/news/subscribers/%3Cb%3Ereader"
+make "$P/topics/news" --data-binary "$evil"
 make "$P/tasks" --json '{"kind":"thumb","payload":"<b>bold</b>"}'
 make "$P/jobs" --json '{"split":{"range":[0,1000],"size":250},"combine":"sum"}'
 make -X PUT "$P/schedules/nightly" --json '{"cron":"0 3 * * *","task":{"kind":"backup"}}'
@@ -75,6 +77,9 @@ view queues
 sees "queues are listed" 'text("#list-queues-part tbody").includes("mail")'
 page do 'click("#list-queues-part .open")'
 sees "a message stays text" 'text(".more").includes("<script>") && !document.querySelector("main img")'
+view topics
+page until 'click("#list-topics-part .open")'
+sees "a topic's message and subscriber stay text" 'text(".more").includes("<script>") && text(".more").includes("<b>reader") && !document.querySelector(".more img, .more b")'
 view services
 page until 'click("#list-services-part tbody a")'
 sees "a service has its instances, and a tag stays text" '/10.0.0.7:80passing<script>/.test(text(".instance")) && !document.querySelector("main img")'
@@ -94,7 +99,7 @@ page do 'delete document.hidden, document.dispatchEvent(new Event("visibilitycha
 sees "until somebody does" 'performance.getEntriesByType("resource").length > 0'
 
 page size 360
-for name in overview cluster keys/config/db coordination keys services tasks queues work messages algorithms metrics members namespaces backups users roles tokens audit; do
+for name in overview cluster keys/config/db coordination keys services tasks queues topics work messages algorithms metrics members namespaces backups users roles tokens audit; do
     view "$name"
     page until "document.querySelector('main h1') && document.querySelector('main').dataset.view === '${name%%/*}'"
     page do 'document.documentElement.scrollWidth - innerWidth'
@@ -168,6 +173,7 @@ within 20 namespaces_ready
 make -X PUT "$P/ns/shop/kv/cart" --data-binary "$evil"
 for name in a b c d; do make -X PUT "$P/ns/orders/kv/$name/total" -d 1; done
 make "$P/ns/orders/queues/invoices" -d 1
+make "$P/ns/orders/topics/shipments" -d parcel
 page go "$P/ui/?ns=default#placement"
 sees "the grid has a column for each shard, and marks the replicas" 'text(".placement .group a") === "orders.0\norders.1\nshop" && all("td.voting").length === 7 && document.querySelector("[title=\"shop on n2: voting\"]")'
 sees "it sends no request into a namespace" '!performance.getEntriesByType("resource").some(({ name }) => /\/ns\/[^/?]+\//.test(name))'
@@ -185,6 +191,9 @@ choose shard orders.1
 sees "a single shard has recent changes" 'location.search === "?ns=orders.1" && text("#changes ~ ul").includes("/total")'
 page go "$P/ui/?ns=orders#queues"
 sees "the queues of all shards are merged" 'text("#list-queues-part").includes("invoices")'
+page go "$P/ui/?ns=orders#topics"
+page until 'click("#list-topics-part [data-key=shipments] .open")'
+sees "a shard's topic has its messages" 'text(".more").includes("parcel")'
 page do 'location.hash = "#tasks"'
 sees "lists that need a namespace without shards say so" 'text("#list-tasks-part .cross-shard").includes("without shards")'
 page do 'location.hash = "#placement"'

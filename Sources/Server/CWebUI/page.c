@@ -158,6 +158,9 @@ static const unsigned char tasks_js[] = {
 static const unsigned char tokens_js[] = {
 #embed "page/tokens.js"
 };
+static const unsigned char topics_js[] = {
+#embed "page/topics.js"
+};
 static const unsigned char tree_js[] = {
 #embed "page/tree.js"
 };
@@ -241,6 +244,7 @@ static const struct parley_page_file files[] = {
     FILE("task-actions.js", task_actions_js),
     FILE("tasks.js", tasks_js),
     FILE("tokens.js", tokens_js),
+    FILE("topics.js", topics_js),
     FILE("tree.js", tree_js),
     FILE("users.js", users_js),
     FILE("values.js", values_js),

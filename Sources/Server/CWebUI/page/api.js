@@ -55,6 +55,7 @@ const kinds = [
     "semaphores",
     "barriers",
     "queues",
+    "topics",
     "tasks",
     "workers",
     "schedules",

@@ -54,7 +54,7 @@ export function namespaceSelector() {
     const namespaces = ["default", ...catalogue.items.map(({ name }) => name)].map((name) => [name, name]);
     return h(
         "span.selector",
-        { "data-key": "selector", title: "Applies to keys, services, locks, tasks, queues, jobs and backups" },
+        { "data-key": "selector", title: "Applies to keys, services, locks, tasks, queues, topics, jobs and backups" },
         menu("namespace", "Namespace ", namespaces, value),
         isShardSelectable &&
             menu(

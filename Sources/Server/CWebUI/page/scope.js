@@ -25,6 +25,7 @@ const namespaced = new Set([
     "semaphores",
     "barriers",
     "queues",
+    "topics",
     "tasks",
     "workers",
     "schedules",

@@ -22,6 +22,7 @@ const sections = {
         tasks: ["Tasks"],
         schedules: ["Schedules"],
         queues: ["Queues"],
+        topics: ["Topics"],
         work: ["Jobs and workers"],
         messages: ["Messages"],
     },
