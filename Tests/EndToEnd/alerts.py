@@ -2,7 +2,7 @@
 its figures are replaced by bad ones.
 
 The folder has alerts.yaml, and of each node two looks at its metrics: mN.first and mN.later. What grows goes on to grow as
-between them.
+between them. mN.work has its /metrics/work.
 """
 
 import json
@@ -85,6 +85,8 @@ BAD = {
     "TLSReloadFailed": {"parley_tls_reload_failed": f"1{ALL}"},
     "ClockWrong": {"parley_clock_wrong": f"1{ALL}"},
     "TasksFailed": {"parley_tasks_failed_total": f"0+1{ALL}"},
+    "SubscriberBehind": {"parley_subscriber_oldest_message_timestamp_seconds": f"0{ALL}"},
+    "SubscriberGap": {"parley_subscriber_gap": f"1{ALL}"},
     "FaultsActive": {"parley_faults_active": f"1{ALL}"},
 }
 
@@ -99,11 +101,14 @@ def told(folder, node, wanted):
     first, later = look(folder / f"m{node}.first"), look(folder / f"m{node}.later")
     looks_a_minute = 60 / (later["parley_uptime_seconds"] - first["parley_uptime_seconds"])
     series = {f'up{{job="parley",instance="n{node}"}}': f"1{ALL}"}
-    for name, value in later.items():
+    for name, value in (later | look(folder / f"m{node}.work")).items():
         if name.split("{")[0] not in wanted:
             continue
         grows = re.search(r"_(total|bucket|sum|count)$", name.split("{")[0])
         step = (value - first.get(name, 0)) * looks_a_minute if grows else 0
+        if "oldest_message_timestamp" in name:
+            # A subscriber that keeps up. In promtool, time starts at 0.
+            value, step = 0, 60
         labels = name.rstrip("}") + "," if "{" in name else name + "{"
         series[f'{labels}job="parley",instance="n{node}"}}'] = f"{value:.6f}+{step:.6f}{ALL}"
     return series

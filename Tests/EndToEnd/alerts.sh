@@ -31,6 +31,9 @@ jq -Rn '{groups: [{name: "panels", rules: [inputs | {record: "panel", expr: ., l
 check "nor against the dashboard's expressions" valid "$WORK/panels.json"
 
 # Two hours and a half, told from two looks at a cluster that works.
+get -o /dev/null -X PUT "$P/topics/orders/subscribers/billing"
+get -o /dev/null "$P/topics/orders" -d 1
+for i in $NODES; do get "$(url "$i")/metrics/work" >"$WORK/m$i.work"; done
 many 200 "$P/kv/a" -X PUT -d 1
 many 200 "$(url 2)/kv/a"
 sleep 1

@@ -8,6 +8,8 @@
 #     - job_name: parley
 #       static_configs: [{targets: ["10.0.0.1:7071", "10.0.0.2:7071", "10.0.0.3:7071"]}]
 #
+# The alerts on subscribers also need a job with `metrics_path: /metrics/work`, under another name.
+#
 # critical: clients are affected, or will be within minutes. warning: handle it during working hours.
 # Each alert says what is wrong (summary), what clients notice (impact), and the next step (action).
 groups:
@@ -405,6 +407,21 @@ groups:
           summary: Tasks have failed within 15 minutes, and are not retried.
           impact: Their work is not done, and the tasks that depend on them have failed too.
           action: parley task list --state failed shows the reasons. Fix the cause, and run parley task retry.
+      - alert: ParleySubscriberBehind
+        expr: time() - max without (instance) (parley_subscriber_oldest_message_timestamp_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The subscriber {{ $labels.subscriber }} of the topic {{ $labels.topic }} is {{ $value | humanizeDuration }} behind."
+          impact: Its messages are processed late. It will miss those that the topic's retention removes first.
+          action: parley topic subscribers TOPIC shows the lag. Check that the consumer runs and acknowledges, or remove an abandoned one with parley topic unsubscribe.
+      - alert: ParleySubscriberGap
+        expr: max without (instance) (parley_subscriber_gap) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The topic {{ $labels.topic }} has removed messages that the subscriber {{ $labels.subscriber }} has not acknowledged."
+          impact: The subscriber gets a gap marker in their place.
+          action: Rebuild the consumer's state from its source. Make it faster, or raise --retention or --max-bytes with parley topic set.
       - alert: ParleyFaultsActive
         expr: parley_faults_active > 0
         for: 10m
