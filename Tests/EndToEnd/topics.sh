@@ -5,12 +5,12 @@
 # shellcheck source=Tests/EndToEnd/secret-lib.sh
 . "$(dirname "$0")/secret-lib.sh"
 cd "$WORK"
-"$PARLEY_BIN" secret >secret
-chmod 600 secret
-options=(--secret-file secret)
+"$PARLEY_BIN" secret >cluster.secret
+chmod 600 cluster.secret
+options=(--secret-file cluster.secret)
 start_all "${options[@]}"
 await_ready 1 2 3
-log_in secret
+log_in cluster.secret
 parley() { "$PARLEY_BIN" "$@"; }
 parley ns create app --shards 8 >/dev/null
 parley ns create far --nodes n3 >/dev/null
