@@ -81,7 +81,8 @@ extension TransactionRejection {
         case .conditionsFailed(let failed): .conditions(failed.map(\.recorded))
         case .step(let index, .notAnInteger): .step(at: index, .notAnInteger)
         case .step(let index, .overflow): .step(at: index, .overflow)
-        case .step(_, .queue), .step(_, .full), .step(_, .leaseNotFound), .step(_, .lockedBySession):
+        case .step(_, .queue), .step(_, .topic), .step(_, .full), .step(_, .leaseNotFound),
+            .step(_, .lockedBySession):
             preconditionFailure(
                 "this transaction rejection cannot be recorded for the linearizability check: \(self)")
         case .overlap, .readLimitExceeded: nil
