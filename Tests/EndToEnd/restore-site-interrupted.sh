@@ -15,7 +15,7 @@ get -m 120 -X PUT "$(url 1)/ns/orders/kv/k[1-150]" --data-binary "@$WORK/value" 
 time=$(date -u +%FT%T.%3NZ)
 get -m 120 "$(url 1)/ns/orders/restore" --json "{\"at\":\"$time\",\"confirm\":\"orders\"}" >/dev/null
 until=$((SECONDS + 60))
-while [[ $(get "$(url 1)/ns/orders/restore") != *'"state":"copying"'* && $SECONDS -lt $until ]]; do :; done
+while [[ $(get "$(url 1)/ns/orders/restore") != *'"state":"copying"'* && $SECONDS -lt $until ]]; do sleep 0.05; done
 # The new catalogue reaches the backups at once.
 sleep 0.3
 end_all
