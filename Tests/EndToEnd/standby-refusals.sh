@@ -14,6 +14,8 @@ primary "$WORK/b"
 "$PARLEY_BIN" ns create app --shards 3 --replicas 1 --endpoints "$(url 1)" >/dev/null
 check "a port in use stops a standby at its start" says "in use" timeout 20 "$PARLEY_BIN" serve --name s --data-dir "$WORK/s" \
     --listen "127.0.0.1:$((PORT + 10))" --listen-etcd "127.0.0.1:$PORT" --backup-to "$WORK/b" --standby
+check "and so does an audit log that can't be opened" says "^parley: --audit-log" timeout 20 "$PARLEY_BIN" serve --name s \
+    --data-dir "$WORK/s" --listen "127.0.0.1:$((PORT + 10))" --audit-log "$WORK/no/audit" --backup-to "$WORK/b" --standby
 standby 2
 standby 3
 for i in 2 3; do within 30 ready_is "$i" 1; done

@@ -60,7 +60,7 @@ end TERM 4
 start 4 "${BACKUPS[@]}" --standby --cluster-name second
 wait_ready
 check "a node that stops at once writes its checkpoints first" no_match "had no checkpoint" "$WORK/n4.log"
-check "repeating the command by name succeeds" says "is serving" parley promote "$WORK/b" --cluster-name second
+check "repeating the command by name succeeds" says "second took over at" parley promote "$WORK/b" --cluster-name second
 fill 4 second 20
 for i in 4 5 6; do end KILL "$i"; done
 # As after a power failure before the replicas have written their first checkpoints.

@@ -33,6 +33,8 @@ final class LocationMonitor: EnvironmentAccess {
     private var running: (task: BackgroundTask<LocationIdentity.Check?>, version: Int)?
     /// The identity for which the last check was made; nil before level 6.
     private var checked: BackupLocationRecord??
+    /// The successions that the first check has found.
+    private var earlierSuccessions: [SiteRecord.Succession]?
     /// When each store was first seen without a running replica.
     private var unreportedSince: [String: Instant] = [:]
 
@@ -110,9 +112,19 @@ final class LocationMonitor: EnvironmentAccess {
         }
     }
 
+    /// The unfinished successions of a history from which this cluster was restored. One that began after
+    /// this node's start does not count, since the cluster may be a rehearsal.
+    private var overtakenSuccessions: [SiteRecord.Succession] {
+        (earlierSuccessions ?? []).filter {
+            $0.successor != memberList.cluster && $0.identity != state.historyID
+                && state.ancestors.contains($0.history)
+        }
+    }
+
     private func start(_ plan: ScheduledBackups, _ history: HistoryID, _ identity: HistoryID) {
         let predecessor: HistoryID? = root.servesClients ? state.ancestors.first : nil
         let shared: UInt64? = state.backupSetting.flatMap { state.backupLocation(at: $0.destination)?.id }
+        let overtaken: [SiteRecord.Succession] = overtakenSuccessions
         let task: BackgroundTask<LocationIdentity.Check?> = BackgroundTask(on: pool) {
             [isLeader = root.core.isLeader, node = configuration.name, cluster = memberList.cluster] _ in
             guard
@@ -128,11 +140,12 @@ final class LocationMonitor: EnvironmentAccess {
             {
                 try? sites.remove(.retired(identity))
             }
-            for old in check.records.successions
-            where old.history == predecessor && old.successor == cluster
-                && !check.records.contains(.serving(old.identity))
-            {
-                try? sites.write(.serving(old.identity))
+            for old in check.records.openSuccessions {
+                if old.history == predecessor, old.successor == cluster {
+                    try? sites.write(.serving(old.identity))
+                } else if overtaken.contains(old) {
+                    try? sites.write(.abandoned(old.identity))
+                }
             }
             return check
         }
@@ -146,17 +159,19 @@ final class LocationMonitor: EnvironmentAccess {
             root.needsTurn = true
             return
         }
-        let successions: [SiteRecord.Succession] = check.records.successions
-        root.backups.supersededHistories = successions.map(\.history)
+        root.backups.supersededHistories = check.records.successions.map(\.history)
+        if earlierSuccessions == nil {
+            earlierSuccessions = check.records.openSuccessions
+            if !overtakenSuccessions.isEmpty { nextCheck = now }
+        }
         if !check.records.standbyNodes.isEmpty {
             let interval: Instant.TimeAmount = Succession.pollInterval(
                 for: plan.incrementalInterval, hasStandby: true)
             nextCheck = min(nextCheck, now + interval)
         }
         // The command that has promoted this site is waiting for it to serve.
-        if successions.contains(where: {
+        if check.records.openSuccessions.contains(where: {
             $0.history == state.ancestors.first && $0.successor == memberList.cluster
-                && !check.records.contains(.serving($0.identity))
         }) {
             nextCheck = now + Self.pollInterval * 2
         }

@@ -100,8 +100,13 @@ private func start(
     var inbound: [Inbound] = []
     // The other ports stay closed meanwhile, so that their clients try the next address at once.
     if !isRestart, let standby = try withStartError({ try Standby(configuration, report: report) }) {
-        // A port that is in use must fail now, and not after a promotion has stopped the other site.
+        // What can fail must fail now, and not after a promotion has stopped the other site.
         try withStartError {
+            if let log = configuration.auditLog {
+                // The file may be in it.
+                try Files.createDirectory(configuration.dataDirectory)
+                try AuditFile.check(log)
+            }
             for kind in [APISocket.Kind.etcd, .consul] {
                 _ = try APISocket.open(kind, configuration, beside: server, nil, report)
             }

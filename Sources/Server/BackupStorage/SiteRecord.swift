@@ -15,6 +15,8 @@ package enum SiteRecord: Hashable, Sendable {
     /// The log entries from which the successor continues.
     case cut(HistoryID)
     case serving(HistoryID)
+    /// A restore has continued the history instead of the successor.
+    case abandoned(HistoryID)
     /// The cluster has moved its backups elsewhere, or ended them.
     case retired(HistoryID)
 
@@ -51,6 +53,7 @@ package enum SiteRecord: Hashable, Sendable {
         case "stopped": self = .stopped(HistoryID(id), node: String(rest.dropLast(Self.ending.count)))
         case "cut": self = .cut(HistoryID(id))
         case "serving": self = .serving(HistoryID(id))
+        case "abandoned": self = .abandoned(HistoryID(id))
         case "retired": self = .retired(HistoryID(id))
         default: return nil
         }
@@ -73,6 +76,7 @@ package enum SiteRecord: Hashable, Sendable {
         case .stopped(let id, let node): "stopped.\(hex(id.rawValue)).\(node)\(Self.ending)"
         case .cut(let id): "cut.\(hex(id.rawValue))"
         case .serving(let id): "serving.\(hex(id.rawValue))"
+        case .abandoned(let id): "abandoned.\(hex(id.rawValue))"
         case .retired(let id): "retired.\(hex(id.rawValue))"
         }
     }
@@ -86,6 +90,16 @@ extension Set<SiteRecord> {
     package var successions: [SiteRecord.Succession] {
         compactMap { if case .succession(let record) = $0 { record } else { nil } }
             .sorted { ($0.identity, $0.successor) < ($1.identity, $1.successor) }
+    }
+
+    /// The successions whose successor has served, or may yet serve.
+    package var validSuccessions: [SiteRecord.Succession] {
+        successions.filter { contains(.serving($0.identity)) || !contains(.abandoned($0.identity)) }
+    }
+
+    /// The successions whose successor may yet serve.
+    package var openSuccessions: [SiteRecord.Succession] {
+        validSuccessions.filter { !contains(.serving($0.identity)) }
     }
 
     package var standbyNodes: [SiteRecord] {

@@ -39,7 +39,7 @@ struct Promote: ParsableCommand {
         } catch {
             throw CommandFailure(.failure, Terminal.printable(Array("\(error)".utf8)))
         }
-        guard let outcome = result else { return Terminal.line("the promoted site is serving") }
+        guard let outcome = result else { return }
         Terminal.line(
             "\(Terminal.printable(Array(outcome.clusterName.utf8))) is serving; "
                 + (outcome.hasOldSiteStopped && outcome.warnings.isEmpty

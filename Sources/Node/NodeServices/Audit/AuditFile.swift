@@ -45,10 +45,20 @@ package final class AuditFile: Sendable {
             let writer = AuditWriter(log: log, api: api, queue: queue, report: report, file: file)
             _ = try startThread(named: "audit", owning: writer) { $0.run() }
         } catch {
-            let reason: String =
-                error.code == EINVAL ? "it must be a regular file, /dev/stdout or /dev/stderr" : error.reason
-            throw .usage("--audit-log \(log.path): \(reason)")
+            throw Self.refusal(of: log, error)
         }
+    }
+
+    /// Throws if the file can't be opened.
+    package static func check(_ log: AuditLog) throws(StartError) {
+        guard log.stream == nil else { return }
+        do throws(SystemError) { _ = try OpenAuditFile(log.path) } catch { throw refusal(of: log, error) }
+    }
+
+    private static func refusal(of log: AuditLog, _ error: SystemError) -> StartError {
+        let reason: String =
+            error.code == EINVAL ? "it must be a regular file, /dev/stdout or /dev/stderr" : error.reason
+        return .usage("--audit-log \(log.path): \(reason)")
     }
 
     /// The number of records that are missing from the file.

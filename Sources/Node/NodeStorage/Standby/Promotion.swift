@@ -17,11 +17,13 @@ package struct Promotion {
         package let warnings: [String]
     }
 
+    private typealias Answers = [ClusterID: [String: StandbyStatus]]
+
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
     /// How long a standby node may take to answer, once a majority has.
     private static let answerTimeout: Instant.TimeAmount = .seconds(2)
     private static let requestTimeout: Instant.TimeAmount = .seconds(10)
-    /// For this long after a promotion, a command without a name may be its repetition.
+    /// For this long after a promotion, a command may be its repetition.
     private static let repetitionMilliseconds: Int64 = 3_600_000
     private static let stepTimeout: Instant.TimeAmount = .seconds(120)
 
@@ -42,28 +44,40 @@ package struct Promotion {
     /// Returns nil if an earlier command has already promoted the site.
     package func run(onProgress: (String) -> Void) throws -> Outcome? {
         let records: Set<SiteRecord> = try sites.list()
-        let last: (record: SiteRecord.Succession, details: SuccessionDetails)? = try records.successions
+        guard !records.locations.isEmpty else {
+            throw BackupError(
+                "\(location) has no scheduled backups at format level 6: is the path right, and mounted?")
+        }
+        let last: (record: SiteRecord.Succession, details: SuccessionDetails)? = try records.validSuccessions
             .compactMap { record in
                 try sites.read(.succession(record)).map { (record, $0 as SuccessionDetails) }
             }
             .max { $0.1.time < $1.1.time }
-        let isOpen: Bool = last.map { !records.contains(.serving($0.record.identity)) } ?? false
-        if let last, records.contains(.cut(last.record.identity)),
-            clusterName.map({ $0 == last.details.clusterName }) ?? (isOpen && records.standbyNodes.isEmpty)
+        if let last, records.openSuccessions.contains(last.record),
+            records.contains(.cut(last.record.identity)),
+            clusterName.map({ $0 == last.details.clusterName }) ?? records.standbyNodes.isEmpty
         {
             try awaitServing(last.record)
+            onProgress("\(last.details.clusterName) is serving")
+            return nil
+        }
+        let answers: Answers = try ask(records)
+        if let last, records.contains(.serving(last.record.identity)), isRecent(last.details),
+            clusterName == last.details.clusterName,
+            // A site may be a standby again, or have the name of the one that it follows.
+            !answers.values.flatMap(\.values).contains(where: {
+                $0.clusterName == clusterName && $0.identity != last.record.identity
+            })
+        {
+            onProgress("\(last.details.takeover): there is nothing to promote")
             return nil
         }
         guard !records.standbyNodes.isEmpty else {
-            let since: String? = last.map {
-                "; \($0.details.clusterName) took over at \($0.details.time.rfc3339)"
-            }
-            throw BackupError("no standby follows \(location)\(since ?? "")")
+            let since: String = last.map { "; \($0.details.takeover)" } ?? ""
+            throw BackupError("no standby follows \(location)\(since)")
         }
-        let (cluster, statuses, bystanders) = try chooseSite(among: records)
-        if let last, clusterName == nil, last.details.bystanders.contains(cluster),
-            Clock.wallTime().milliseconds - last.details.time.milliseconds < Self.repetitionMilliseconds
-        {
+        let (cluster, statuses) = try chooseSite(among: answers)
+        if let last, clusterName == nil, last.details.bystanders.contains(cluster), isRecent(last.details) {
             throw BackupError(
                 "\(last.details.clusterName) has just been promoted: to promote another site, name it "
                     + "with --cluster-name")
@@ -72,8 +86,11 @@ package struct Promotion {
         var succession: SiteRecord.Succession = .init(
             of: status.identity, history: status.history, by: cluster)
         let details: SuccessionDetails = SuccessionDetails(
-            clusterName: status.clusterName, time: Clock.wallTime(), bystanders: bystanders)
-        let warnings: [String] = try placementWarnings(status.placements, on: Set(statuses.keys))
+            clusterName: status.clusterName, time: Clock.wallTime(),
+            bystanders: answers.keys.filter { $0 != cluster })
+        if !allowsLoss, let obstacle = obstacles(to: status.placements, on: Set(statuses.keys)).first {
+            throw BackupError("\(obstacle); to promote the site all the same, add --allow-loss")
+        }
         if let begun = records.successions.first(where: {
             $0.identity == status.identity && $0.successor == cluster
         }) {
@@ -99,7 +116,9 @@ package struct Promotion {
             clusterName: status.clusterName,
             completeUntil: reports.map(\.completeUntil).min() ?? status.completeUntil,
             hasOldSiteStopped: reports.allSatisfy(\.hasSeenStop),
-            warnings: Set(reports.flatMap(\.problems).map(\.text)).sorted() + warnings
+            warnings: Set(reports.flatMap(\.problems).map(\.text)).sorted()
+                // The last files may have added namespaces.
+                + obstacles(to: reports.first?.placements ?? [], on: Set(statuses.keys))
                 + cut.omitted.map { "the namespace \($0) was left out" })
     }
 
@@ -110,10 +129,13 @@ package struct Promotion {
             + "\(SiteRecord.directory), and promote another standby, or use parley restore"
     }
 
-    /// Throws if a store would not serve at once.
-    private func placementWarnings(_ placements: [StorePlacement], on running: Set<String>) throws -> [String]
-    {
-        let obstacles: [String] = placements.compactMap { store in
+    private func isRecent(_ details: SuccessionDetails) -> Bool {
+        Clock.wallTime().milliseconds - details.time.milliseconds < Self.repetitionMilliseconds
+    }
+
+    /// Returns why stores would not serve at once.
+    private func obstacles(to placements: [StorePlacement], on running: Set<String>) -> [String] {
+        placements.compactMap { store in
             let absent: [String] = store.nodes.filter { !running.contains($0) }
             if absent.count * 2 >= store.nodes.count {
                 return "\(store.name) can't serve without \(absent.joined(separator: ", "))"
@@ -121,50 +143,53 @@ package struct Promotion {
             return store.isDeferred
                 ? "\(store.name) needs the memory of hosts, which can only join later" : nil
         }
-        guard let first = obstacles.first, !allowsLoss else { return obstacles }
-        throw BackupError("\(first); to promote the site all the same, add --allow-loss")
     }
 
-    /// Returns the standby site, the status of its running nodes by name, and the other sites.
-    private func chooseSite(among records: Set<SiteRecord>) throws -> (
-        ClusterID, [String: StandbyStatus], [ClusterID]
-    ) {
+    /// Returns the status of each standby site's running nodes by name.
+    private func ask(_ records: Set<SiteRecord>) throws -> Answers {
         let nodes: [SiteRecord] = records.standbyNodes
+        guard !nodes.isEmpty else { return [:] }
         for case .request(let old) in records { try sites.remove(.request(old)) }
         let request: UInt64 = max(1, Entropy.seed())
         try sites.write(.request(request))
         defer { try? sites.remove(.request(request)) }
         let start: Instant = Clock.now()
         while true {
-            var answers: [ClusterID: [String: StandbyStatus]] = [:]
+            var answers: Answers = [:]
             for (record, status) in try read(nodes) where status.request == request {
                 if case .standby(let cluster, let node) = record {
                     answers[cluster, default: [:]][node] = status
                 }
             }
-            let ready: [ClusterID: [String: StandbyStatus]] = answers.filter { _, statuses in
-                statuses.values.allSatisfy {
-                    clusterName ?? $0.clusterName == $0.clusterName && statuses.count * 2 > $0.memberCount
-                }
-            }
-            let waited: Instant.TimeAmount = Clock.now() - start
+            let timeout: Instant.TimeAmount =
+                candidates(among: answers).isEmpty ? Self.requestTimeout : Self.answerTimeout
             let isComplete: Bool = answers.values.reduce(0) { $0 + $1.count } == nodes.count
-            if isComplete || waited > (ready.isEmpty ? Self.requestTimeout : Self.answerTimeout) {
-                if let site = ready.first, ready.count == 1 {
-                    return (site.key, site.value, answers.keys.filter { $0 != site.key })
-                }
-                let found: String = answers.values.map { statuses in
-                    let first: StandbyStatus = statuses.values.first ?? StandbyStatus()
-                    return "\(first.clusterName) (\(statuses.count) of \(first.memberCount) nodes)"
-                }.sorted().joined(separator: ", ")
-                throw BackupError(
-                    (ready.isEmpty
-                        ? "no standby site\(clusterName.map { " named \($0)" } ?? "") has a running majority"
-                        : "several standby sites follow \(location): choose one with --cluster-name")
-                        + (found.isEmpty ? "" : "; these have answered: \(found)"))
-            }
+            if isComplete || Clock.now() - start > timeout { return answers }
             CurrentThread.sleep(for: Self.pollInterval)
         }
+    }
+
+    /// Returns the sites that have the requested name and a running majority.
+    private func candidates(among answers: Answers) -> Answers {
+        answers.filter { _, statuses in
+            statuses.values.allSatisfy {
+                clusterName ?? $0.clusterName == $0.clusterName && statuses.count * 2 > $0.memberCount
+            }
+        }
+    }
+
+    private func chooseSite(among answers: Answers) throws -> (ClusterID, [String: StandbyStatus]) {
+        let ready: Answers = candidates(among: answers)
+        if let site = ready.first, ready.count == 1 { return (site.key, site.value) }
+        let found: String = answers.values.map { statuses in
+            let first: StandbyStatus = statuses.values.first ?? StandbyStatus()
+            return "\(first.clusterName) (\(statuses.count) of \(first.memberCount) nodes)"
+        }.sorted().joined(separator: ", ")
+        throw BackupError(
+            (ready.isEmpty
+                ? "no standby site\(clusterName.map { " named \($0)" } ?? "") has a running majority"
+                : "several standby sites follow \(location): choose one with --cluster-name")
+                + (found.isEmpty ? "" : "; these have answered: \(found)"))
     }
 
     private func read(_ nodes: [SiteRecord]) throws -> [(SiteRecord, StandbyStatus)] {

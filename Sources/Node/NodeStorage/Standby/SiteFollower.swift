@@ -110,6 +110,7 @@ final class SiteFollower {
         root = nil
         root = try StoreFollower(
             Namespace.defaultName, from: chosen, beside: index.roots, upTo: nil, in: index.files)
+        problems[Namespace.defaultName] = root?.failure?.message
         nextReview = .zero
     }
 
@@ -149,7 +150,8 @@ final class SiteFollower {
         if root.map({ $0.hasNewHistory || $0.needsReload }) ?? true || nextReview <= now && !rivals.isEmpty {
             try chooseRoot()
         }
-        guard let root else { return }
+        // A node that was paused may find that its site has been promoted without it.
+        guard let root, root.backup.header.cluster != memberList.cluster else { return }
         if exchange(&root.hasNewCatalogue, with: false) || nextReview <= now {
             var copy: LoadedBackup = root.backup
             let previous: [GroupID] = hosted.map(\.group)
@@ -224,7 +226,9 @@ final class SiteFollower {
         for (entry, result) in zip(needed, results) {
             switch result {
             case .success(let follower):
-                if shards[entry.name]?.follower !== follower { problems[entry.name] = nil }
+                if shards[entry.name]?.follower !== follower {
+                    problems[entry.name] = follower.failure?.message
+                }
                 shards[entry.name] = (entry.group, follower)
             case .failure(let error):
                 if cut != nil { throw error.about(entry.name) }

@@ -150,7 +150,9 @@ package final class Standby: Sendable {
     private func currentSuccession(among records: Set<SiteRecord>, _ site: SiteFollower) throws
         -> SiteRecord.Succession?
     {
-        let own: [SiteRecord.Succession] = records.successions.filter { $0.successor == memberList.cluster }
+        let own: [SiteRecord.Succession] = records.validSuccessions.filter {
+            $0.successor == memberList.cluster
+        }
         if let open = own.first(where: { !records.contains(.serving($0.identity)) }) { return open }
         guard !own.isEmpty else { return nil }
         if let root = site.root, root.backup.header.cluster != memberList.cluster, !directory.isInitialized {
@@ -194,12 +196,14 @@ package final class Standby: Sendable {
     }
 
     private func publish(
-        _ site: SiteFollower, _ records: Set<SiteRecord>, after verdict: OldSiteWatch.Verdict? = nil
+        _ site: SiteFollower, _ records: Set<SiteRecord>, after verdict: OldSiteWatch.Verdict? = nil,
+        for request: UInt64 = 0
     ) {
         let old: StandbyStatus = reporter.status
         let hadFailed: Bool = reporter.hasFailed
         var status: StandbyStatus = old
         site.describe(into: &status)
+        status.request = request
         status.isFrozen = verdict != nil
         status.hasSeenStop = verdict == .stopped
         if let problem = site.root.flatMap({ locationProblem(of: $0.backup.keyspace, records) }) {
@@ -215,7 +219,8 @@ package final class Standby: Sendable {
         }
     }
 
-    /// Reads the last files once the old site has stopped or counts as lost, and again while that fails.
+    /// Reads the last files once the old site has stopped or counts as lost. Reads them again while that
+    /// fails, and for each command, since the old site may have returned and copied more.
     private func freeze(
         for succession: SiteRecord.Succession, _ records: Set<SiteRecord>, _ progress: inout Progress
     )
@@ -223,7 +228,9 @@ package final class Standby: Sendable {
     {
         let site: SiteFollower = progress.site
         let status: StandbyStatus = reporter.status
-        guard !status.isFrozen || !status.problems.isEmpty && progress.next <= Clock.now() else { return }
+        let request: UInt64 = reporter.request
+        let isRetryDue: Bool = !status.problems.isEmpty && progress.next <= Clock.now()
+        guard !status.isFrozen || status.request != request || isRetryDue else { return }
         let watch: OldSiteWatch =
             progress.watch
             ?? OldSiteWatch(
@@ -238,7 +245,7 @@ package final class Standby: Sendable {
                 at: Clock.now())
         else { return }
         try site.advance(isFinal: true)
-        publish(site, records, after: verdict)
+        publish(site, records, after: verdict, for: request)
         progress.next = Clock.now() + StandbyReporter.pollInterval
     }
 

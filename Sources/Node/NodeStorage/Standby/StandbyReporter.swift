@@ -11,6 +11,7 @@ final class StandbyReporter: Sendable {
         var failure: String?
         var records: Set<SiteRecord>?
         var announcedAt: Instant?
+        var request: UInt64 = 0
         var isDone: Bool = false
     }
 
@@ -41,6 +42,8 @@ final class StandbyReporter: Sendable {
     var records: Set<SiteRecord>? { state.withLock { $0.records } }
     /// Since when the location has shown the cluster that it has a standby.
     var announcedAt: Instant? { state.withLock { $0.announcedAt } }
+    /// The last request of a command.
+    var request: UInt64 { state.withLock { $0.request } }
     var hasFailed: Bool { state.withLock { $0.failure != nil } }
 
     /// Setting it ends a failure.
@@ -65,7 +68,6 @@ final class StandbyReporter: Sendable {
         var nextListing: Instant = .zero
         var closelyUntil: Instant = .zero
         var written: StandbyStatus?
-        var request: UInt64 = 0
         while !state.withLock({ $0.isDone }) {
             let now: Instant = Clock.now()
             do {
@@ -74,7 +76,7 @@ final class StandbyReporter: Sendable {
                     let records: Set<SiteRecord> = try sites.list()
                     for record in records.subtracting(self.records ?? []) {
                         if case .request(let id) = record {
-                            request = id
+                            state.withLock { $0.request = id }
                             closelyUntil = max(closelyUntil, now + Self.requestDuration)
                         } else if case .succession(let new) = record, new.successor == cluster,
                             !records.contains(.cut(new.identity))
@@ -85,7 +87,7 @@ final class StandbyReporter: Sendable {
                     state.withLock { $0.records = records }
                     if !records.contains(own) { written = nil }
                 }
-                try write(request: request, after: &written)
+                try write(after: &written)
             } catch {
                 fail("\(error)")
                 CurrentThread.sleep(for: Self.pollInterval)
@@ -95,8 +97,10 @@ final class StandbyReporter: Sendable {
         if written != nil { try? sites.remove(own) }
     }
 
-    private func write(request: UInt64, after written: inout StandbyStatus?) throws {
+    private func write(after written: inout StandbyStatus?) throws {
         var status: StandbyStatus = status
+        // Positions that were read for an earlier command are not final.
+        status.isFrozen = status.isFrozen && status.request == request
         status.request = request
         // Without an identity, the path may be mistyped or its mount missing, so it must not be created.
         guard records?.locations.isEmpty == false,

@@ -54,6 +54,8 @@ struct SuccessionDetails: FieldCodable {
     /// The other standby sites at that time.
     var bystanders: [ClusterID] = []
 
+    var takeover: String { "\(clusterName) took over at \(time.rfc3339)" }
+
     mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&clusterName)
         try f.hidden(&time)

@@ -19,11 +19,13 @@ final class StoreFollower: @unchecked Sendable {
     private(set) var needsReload: Bool = false
     /// Whether the catalogue has changed. Its reader resets it.
     var hasNewCatalogue: Bool = false
+    /// Why the last attempt to apply new files has failed.
+    private(set) var failure: BackupReadError?
     private let cluster: ClusterID?
     private var knownTags: Set<UInt64>
     private var newestFile: WallTime
 
-    /// Loads the latest committed state, or the one at `index`.
+    /// Loads the latest committed state, or the one at `index`. The latest one ends before a damaged file.
     init(
         _ name: String, from source: BackupHistory, beside others: [BackupHistory], upTo index: LogIndex?,
         in files: BackupFiles
@@ -32,14 +34,23 @@ final class StoreFollower: @unchecked Sendable {
         var selection: StoreSelection = try StoreSelection(source, at: end, in: files)
         selection.lastIndex = index?.rawValue
         selection.appliesTail = index != nil
-        backup = try selection.load(progress: { _ in true })
+        do {
+            backup = try selection.load(progress: { _ in true })
+            completeUntil = selection.completeUntil
+        } catch {
+            guard index == nil, error.kind == .damaged, let base = selection.bases.first else { throw error }
+            selection.lastIndex = base.name.last
+            backup = try selection.load(progress: { _ in true })
+            completeUntil = selection.segment.start
+            failure = error
+        }
         self.name = name
         history = source.id
         cluster = source.cluster
-        completeUntil = selection.completeUntil
         knownTags = Set((others + [source]).flatMap(\.files).compactMap(\.name.tag))
         let applied: UInt64 = backup.keyspace.appliedIndex.rawValue
         newestFile = source.files.filter { $0.name.last <= applied }.map(\.name.time).max() ?? source.start
+        if failure != nil { try? advance(with: [], lists: true, in: files) }
     }
 
     var position: StorePosition {
@@ -58,6 +69,19 @@ final class StoreFollower: @unchecked Sendable {
     /// With `isFinal`, it also applies the entries that a closed replica did not know to be committed.
     func advance(
         with claims: [BackupMarker.Claim], lists: Bool, isFinal: Bool = false, upTo index: LogIndex? = nil,
+        in files: BackupFiles
+    ) throws(BackupReadError) {
+        let isRetry: Bool = failure.take() != nil
+        do {
+            try apply(claims, lists: lists || isRetry, isFinal: isFinal, upTo: index, in: files)
+        } catch {
+            failure = error
+            throw error
+        }
+    }
+
+    private func apply(
+        _ claims: [BackupMarker.Claim], lists: Bool, isFinal: Bool, upTo index: LogIndex?,
         in files: BackupFiles
     ) throws(BackupReadError) {
         let claimed: LogIndex = index ?? claims.map(\.index).max() ?? .zero
