@@ -101,6 +101,12 @@ struct LogReplay {
         if comparesCopies || time != .latest { try compareCopies(with: state) }
         if hasEnded || completeUntil >= time.limit { return true }
         guard let failure else { return false }
+        // A marker may show that the unusable file has no entry before the time.
+        for claim in claims
+        where claim.index <= state.appliedIndex && period.indexes.contains(claim.index.rawValue) {
+            completeUntil = max(completeUntil, period.time(of: claim.until))
+        }
+        if completeUntil >= time.limit { return true }
         throw BackupReadError(
             failure.kind,
             "\(failure), and no other file has its entries; the files before it can be restored with "

@@ -86,10 +86,7 @@ struct RestorableSpan {
             var end: WallTime = period.end
             if last < period.indexes.upperBound {
                 let known: ClosedRange<UInt64> = max(first, period.indexes.lowerBound)...last
-                let claims: [WallTime] = history.claims.filter { known.contains($0.index.rawValue) }.map(
-                    \.until)
-                end = min(
-                    end, try confirmedEnd(of: known, from: claims.reduce(start, max), files, in: location))
+                end = min(end, try confirmedEnd(of: known, from: start, files, history.claims, in: location))
             }
             segments.append(
                 Segment(
@@ -99,7 +96,8 @@ struct RestorableSpan {
     }
 
     private mutating func confirmedEnd(
-        of indexes: ClosedRange<UInt64>, from start: WallTime, _ files: [StoredFile], in location: BackupFiles
+        of indexes: ClosedRange<UInt64>, from start: WallTime, _ files: [StoredFile],
+        _ claims: [BackupMarker.Claim], in location: BackupFiles
     ) throws(BackupReadError) -> WallTime {
         var end: WallTime = start
         let newestFirst: [StoredFile] = files.filter { indexes.contains($0.name.last) }.sorted {
@@ -122,7 +120,10 @@ struct RestorableSpan {
             }
         }
         endFailure = confirmed < indexes.upperBound ? failure : nil
-        return end
+        // A claim confirms nothing about the entries of a file that can't be read.
+        let last: UInt64 = endFailure == nil ? indexes.upperBound : confirmed
+        return claims.filter { indexes.lowerBound <= $0.index.rawValue && $0.index.rawValue <= last }
+            .map(\.until).reduce(end, max)
     }
 
     func contains(_ time: WallTime) -> Bool { segments.contains { $0.contains(time) } }
