@@ -59,6 +59,8 @@ sleep 1
 check "old ones do not" says 'older than --max-age' "$PARLEY_BIN" backup verify "$backups" --max-age 1s
 rm -r "$WORK/n1"
 check "a node starts no empty cluster beside backups" says 'parley restore.*another --backup-to' serve "${options[@]}"
+check "nor if their mount is missing" says "is it mounted" timeout 10 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" \
+    --data-dir "$WORK/n1" --backup-to "$WORK/mount/parley/production"
 check "nor if it can't list them" says "can't be listed" env AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret \
     timeout 10 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" --backup-to "http://127.0.0.1:$((PORT + 11))/bucket"
 

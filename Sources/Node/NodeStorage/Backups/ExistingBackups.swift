@@ -14,6 +14,11 @@ package enum ExistingBackups: Equatable {
     package init(in plan: ScheduledBackups) {
         do {
             let listing: BackupListing? = try plan.target.openForReading().listing(of: "")
+            // A node creates only the last directory of the path.
+            if listing == nil, !plan.target.isBucket, !Self.hasParent(plan.destination) {
+                self = .unknown("its parent directory is missing: is it mounted?")
+                return
+            }
             let hasFull: Bool = listing?.files.keys.contains { BackupFileName($0)?.isFull == true } ?? false
             self = hasFull ? .found : .absent
         } catch let error as S3Error where error.code == "NoSuchBucket" {
@@ -26,6 +31,13 @@ package enum ExistingBackups: Equatable {
             self = access(plan.destination, W_OK) == 0 ? .hidden("\(error)") : .unknown("\(error)")
         } catch {
             self = .unknown("\(error)")
+        }
+    }
+
+    private static func hasParent(_ path: String) -> Bool {
+        var bytes: [CChar] = Array(path.utf8CString)
+        return bytes.withUnsafeMutableBufferPointer {
+            access(dirname($0.baseAddress), F_OK) == 0 || errno != ENOENT
         }
     }
 }
