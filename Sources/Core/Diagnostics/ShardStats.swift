@@ -4,6 +4,7 @@ package struct ShardStats: DiagnosticCheck {
         .lockHeld: ("a lock has kept its waiters waiting for long", "lock list"),
         .queueFull: ("a queue is full or nearly full", "queue list"),
         .queueGrows: ("a queue keeps growing", "queue list"),
+        .subscriberBehind: ("a subscriber of a topic is behind, or has missed messages", "topic list"),
         .tasksFail: ("tasks keep failing", "task list"),
         .scheduleLate: ("the task of a schedule has not started in time", "schedule list"),
         .serviceDown: ("every instance of a service is critical", "service list"),
