@@ -67,6 +67,16 @@ check "a gap is the first item" json_holds -s '.[0].gap and .[1].body == "m"' it
 check "and a warning" grep -q 'warning: gap' errors
 check "it is acknowledged like a message" json_holds '.items[0] | .lag == 0 and .gap == false' <(topic subscribers small)
 
+quietly topic subscribe replayed s
+quietly topic publish replayed one
+"$PARLEY_BIN" topic read replayed --subscriber s --follow --ack --max 2 >followed &
+PID[follower]=$!
+within 10 has_lines followed 1
+quietly topic subscribe replayed s --after 0
+within 10 has_lines followed 2
+reap follower
+same "a running consumer follows a cursor that is moved back" "one one" "$(jq -r .body followed | xargs)"
+
 say "a failover, with a follower of messages and a waiting request"
 old_leader=$(leader)
 leader_first=$(url "$old_leader"),$(endpoints)

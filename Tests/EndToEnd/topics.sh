@@ -74,6 +74,29 @@ same "a slow subscriber gets a gap" "gap m m m m m m m" "$(call 2 $rpc/subscribe
 check "the metrics show it" says 'parley_subscriber_gap\{topic="rpc",subscriber="slow"\} 1' call 1 /ns/far/metrics/work
 check "and so does the doctor" within 30 has_findings subscriber_behind 1
 
+large=/ns/app/topics/large
+head -c 262144 /dev/zero | call 1 $large --data-binary @- >/dev/null
+call 1 $large -d next >/dev/null
+same "a stream resumes with the largest message" 2 "$(call 2 "$large/watch?max=2&wait=10s" | grep -c '"time"')"
+call 1 "/ns/app/topics/later/watch?after=999999999999999&wait=20s" >ahead &
+streaming=$!
+sleep 1
+call 1 /ns/app/topics/later -d m >/dev/null
+wait $streaming
+check "one that is ahead of a new topic ends" grep -q compacted ahead
+call 1 $large -X PUT --json '{"max_bytes":1024}' >/dev/null
+call 1 "$large/request?wait=20s" -d ping >answered &
+asking=$!
+within 10 says request call 1 $large/messages
+request=$(call 1 $large | jq .last_offset)
+call 1 $large -d next >/dev/null
+call 1 "$large/reply?offset=$request" -d "$(printf %02000d 0)" >/dev/null
+wait $asking
+check "a reply does not displace its request" grep -q '"reply"' answered
+call 1 $large/subscribers/s -X PUT >/dev/null
+advance='{"advance":{"topic":"large","subscriber":"s",'$(call 1 $large/subscribers/s/messages | jq -r '"\"after\":\(.after),\"offset\":\(.offset)"')'}}'
+check "a transaction advances a subscriber only once" says cursor_moved call 1 /ns/app/txn --json "{\"then\":[$advance,$advance]}"
+
 touch deleted revoked isolated
 call 1 $rpc/subscribers/slow/watch >deleted &
 streaming=$!
@@ -84,11 +107,16 @@ check "deleting a subscriber ends its stream" grep -q subscriber_not_found delet
 call 1 $rpc/watch >revoked &
 streaming=$!
 within 10 has_lines 7 revoked
+call 1 "$rpc/request?wait=25s" -d ping -w '%{http_code}' >unanswered &
+asking=$!
+within 10 has_lines 8 revoked
 allow
-wait $streaming
+wait $streaming $asking
+check "a request that loses its permission is reported as published" grep -q '202$' unanswered
 check "so does losing the permission" grep -q permission_denied revoked
 
 parley backup all.parley >/dev/null 2>&1
+generation=$(call 1 $billing/messages | jq .generation)
 lost=$(call 1 $orders -d lost | jq .offset)
 call 1 $billing/watch >isolated &
 streaming=$!
@@ -110,3 +138,13 @@ await_ready 1
 same "a backup has the messages and the cursor" "two three" "$(call 1 "$billing/messages?timeout=20s" | bodies)"
 call 1 $orders -d new >/dev/null
 same "and no offset from after it skips a message" new "$(call 1 "$orders/messages?after=$lost" | bodies)"
+call 1 "$billing/ack?offset=$lost&generation=$generation" -X POST >/dev/null
+same "a consumer that has outlived the restore returns to the cursor" "two three new" \
+    "$(call 1 "$billing/messages?after=$lost&generation=$generation" | bodies)"
+
+end KILL 1
+rm -r n1
+start 1 "${options[@]}" --cluster-name third
+await_ready 1
+log_in cluster.secret
+check "offsets do not repeat in a rebuilt cluster" json_holds ".offset > $lost" <(parley topic publish orders m)

@@ -49,7 +49,14 @@ struct TopicRequest: ParsableCommand, AcceptsRawBytes {
             let response: ParleyResponse
             do throws(CommandFailure) { response = try poller.poll(request, until: deadline) } catch {
                 guard error.code == .unavailable else { throw error }
-                throw CommandFailure(.unavailable, "the request may have been published: \(error.message)")
+                guard deadline > .now else {
+                    throw CommandFailure(
+                        .unavailable, "the request may have been published: \(error.message)")
+                }
+                // A poller gives up early if no node has ever responded, as none does during the wait.
+                poller = try LongPoller(connection, wait: wait.span)
+                pauseBeforeReconnecting()
+                continue
             }
             let result: JSONValue = try withClientErrors { () throws(ClientError) in try response.json() }
             if let reply = result.bytes("reply") {
@@ -60,7 +67,7 @@ struct TopicRequest: ParsableCommand, AcceptsRawBytes {
             guard deadline <= .now else { continue }
             throw CommandFailure(
                 .notFound,
-                "no reply within \(wait.defaultValueDescription); the request stays in the topic at offset "
+                "no reply within \(wait.defaultValueDescription); the request was published at offset "
                     + "\(result.number("offset") ?? 0)")
         }
     }

@@ -45,6 +45,7 @@ struct TopicRead: ParsableCommand {
         var waitEnd: ContinuousClock.Instant = .now + .milliseconds(wait?.span.milliseconds ?? 0)
         // After the first page, the position is explicit, so it does not depend on a node or on the cursor.
         var position: UInt64? = after
+        var generation: UInt64?
         var remaining: Int = max ?? .max
         var isAwaitingTopic: Bool = false
         while remaining > 0 {
@@ -52,7 +53,7 @@ struct TopicRead: ParsableCommand {
             let page: JSONValue
             do throws(CommandFailure) {
                 let response: ParleyResponse = try poller.poll(
-                    request(after: position, limit: remaining, wait: pollWait),
+                    request(after: position, in: generation, limit: remaining, wait: pollWait),
                     until: follow ? nil : Swift.max(waitEnd, .now + timeout))
                 page = try withClientErrors { () throws(ClientError) in try response.json() }
             } catch {
@@ -65,7 +66,7 @@ struct TopicRead: ParsableCommand {
                 pauseBeforeReconnecting()
                 continue
             }
-            isAwaitingTopic = false
+            (isAwaitingTopic, generation) = (false, page.number("generation"))
             let items: ArraySlice<JSONValue> = (page.items("items") ?? []).prefix(remaining)
             guard let last = items.last?.number("offset") else {
                 guard follow || waitEnd > .now else { return }
@@ -75,7 +76,7 @@ struct TopicRead: ParsableCommand {
             write(items)
             if ack, let subscriber {
                 _ = try poller.poll(
-                    .acknowledgement(of: last, topic: topic, subscriber: subscriber),
+                    .acknowledgement(of: last, in: generation, topic: topic, subscriber: subscriber),
                     until: follow ? nil : .now + timeout)
             }
             guard follow || page["more"]?.bool == true else { return }
@@ -90,11 +91,14 @@ struct TopicRead: ParsableCommand {
         return min(.milliseconds(Int(Swift.max(0, milliseconds))), LongPoller.wait)
     }
 
-    private func request(after position: UInt64?, limit: Int, wait: Instant.TimeAmount) -> ParleyRequest {
+    private func request(
+        after position: UInt64?, in generation: UInt64?, limit: Int, wait: Instant.TimeAmount
+    ) -> ParleyRequest {
         ParleyRequest(
             "GET", ParleyRequest.path(topic: topic, subscriber: subscriber, "/messages"),
             query: queryItems(
-                ("after", position?.description), ("limit", "\(min(limit, Self.pageSize))"),
+                ("after", position?.description), ("generation", generation?.description),
+                ("limit", "\(min(limit, Self.pageSize))"),
                 ("wait", wait > .zero ? "\(wait.milliseconds)ms" : nil)))
     }
 

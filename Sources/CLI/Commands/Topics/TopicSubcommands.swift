@@ -188,9 +188,12 @@ extension ParleyRequest {
         return path(path("/topics", topic, "/subscribers"), subscriber, rest)
     }
 
-    static func acknowledgement(of offset: UInt64, topic: String, subscriber: String) -> ParleyRequest {
+    static func acknowledgement(
+        of offset: UInt64, in generation: UInt64? = nil, topic: String, subscriber: String
+    ) -> ParleyRequest {
         var request: ParleyRequest = ParleyRequest(
-            "POST", path(topic: topic, subscriber: subscriber, "/ack"), query: [("offset", "\(offset)")])
+            "POST", path(topic: topic, subscriber: subscriber, "/ack"),
+            query: queryItems(("offset", "\(offset)"), ("generation", generation?.description)))
         // It never moves the cursor back.
         request.isIdempotent = true
         return request

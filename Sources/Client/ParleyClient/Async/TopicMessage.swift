@@ -19,9 +19,13 @@ extension AsyncParley {
         public let traceparent: String?
         /// The cursor's offset once all earlier messages are acknowledged.
         let after: UInt64
+        fileprivate let generation: UInt64
 
-        fileprivate init(_ item: Fields, topic: String, subscriber: String, after: UInt64) throws {
-            (self.topic, self.subscriber, self.after) = (topic, subscriber, after)
+        fileprivate init(_ item: Fields, topic: String, subscriber: String, after: UInt64, generation: UInt64)
+            throws
+        {
+            (self.topic, self.subscriber) = (topic, subscriber)
+            (self.after, self.generation) = (after, generation)
             offset = try item.number("offset")
             (isRequest, isGap) = (item.json["request"]?.bool == true, item.json["gap"]?.bool == true)
             body = Value(bytes: isGap ? [] : try item.bytes("body"))
@@ -53,26 +57,28 @@ extension AsyncParley {
     ) -> Results<TopicMessage> {
         let path: String = subscriberPath(topic, subscriber)
         return Results {
-            // Reading from the cursor would repeat the messages that are not acknowledged yet.
-            var position: UInt64?
+            // Reading from the cursor each time would repeat the messages that are not acknowledged yet.
+            var position: [(name: String, value: String?)]?
             return {
-                guard var after = position else {
-                    let create: ParleyRequest = ParleyRequest("PUT", path, query: [("start", start.rawValue)])
-                    position = try await write(create).number("offset")
+                guard let query = position else {
+                    try await write(ParleyRequest("PUT", path, query: [("start", start.rawValue)]))
+                    position = []
                     return []
                 }
                 let poll: ParleyRequest = ParleyRequest(
-                    "GET", path + "/messages", query: [("after", "\(after)"), ("limit", "1000")])
+                    "GET", path + "/messages", query: query + [("limit", "1000")])
                 let page: Fields = try await sender.pollThroughOutage(poll).object()
+                let generation: UInt64 = try page.number("generation")
+                var after: UInt64 = try page.number("after")
                 let batch: [TopicMessage] = try page.objects("items").map { item in
                     let message: TopicMessage = try TopicMessage(
-                        item, topic: topic, subscriber: subscriber, after: after)
+                        item, topic: topic, subscriber: subscriber, after: after, generation: generation)
                     // A gap is always the first item.
                     if message.isGap, !includeGaps { throw GapError(topic: topic, offset: message.offset) }
                     after = message.offset
                     return message
                 }
-                position = after
+                position = [("after", "\(after)"), ("generation", "\(generation)")]
                 return batch
             }
         }
@@ -81,7 +87,10 @@ extension AsyncParley {
     /// Moves a subscriber's cursor past this message and all earlier ones.
     public func acknowledge(_ message: TopicMessage) async throws {
         let path: String = subscriberPath(message.topic, message.subscriber) + "/ack"
-        try await write(ParleyRequest("POST", path, query: [("offset", "\(message.offset)")]))
+        let query: [(name: String, value: String?)] = [
+            ("offset", "\(message.offset)"), ("generation", "\(message.generation)"),
+        ]
+        try await write(ParleyRequest("POST", path, query: query))
     }
 
     /// Deletes a subscriber with its cursor.

@@ -163,6 +163,8 @@ final class Reauthorizer: LoopComponent {
                 longPolls.cancel(waiter)
             }
             transport.watch(handle, false)
+            // The request is published, which an error would deny.
+            if case .reply = waiter.cause { return longPolls.onDue(waiter, true) }
             return responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
         }
         guard transport.isStreaming(handle) else {

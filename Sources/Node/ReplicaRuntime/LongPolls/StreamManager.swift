@@ -74,7 +74,7 @@ package final class StreamManager: LoopComponent {
         for handle in streams.takeDue(at: now) {
             let step = streams.step(
                 handle,
-                isWritable: transport.outputCount(of: handle) <= Streams.maxUnsentBytes
+                isWritable: transport.outputCount(of: handle) <= streams.pauseThreshold(of: handle)
                     && buffers.mayBuffer(0, on: handle),
                 isStopping: environment.isDraining, at: now)
             guard let step else { continue }

@@ -11,6 +11,8 @@ package protocol StreamSource: AnyObject {
     var topic: StreamTopic { get }
     /// Why the stream cannot start at the client's position; nil if it can.
     var refusal: Problem? { get }
+    /// Whether the next chunk must wait until all earlier output has been sent.
+    var needsEmptyBuffer: Bool { get }
     /// Returns the new data, at most `limit` items.
     func next(limit: Int) -> StreamChunk
     /// Called after the last chunk was written to the connection.
@@ -23,6 +25,7 @@ package protocol StreamSource: AnyObject {
 
 extension StreamSource {
     package var refusal: Problem? { nil }
+    package var needsEmptyBuffer: Bool { false }
     package func didSend() {}
     package func trailer(isStopping: Bool) -> [UInt8] { [] }
 }
@@ -108,6 +111,11 @@ package final class Streams {
 
     /// The format of the stream on this connection, if there is one.
     func format(of handle: RequestHandle) -> WatchFormat? { streams[handle]?.format }
+
+    /// The number of queued bytes above which a stream is paused.
+    func pauseThreshold(of handle: RequestHandle) -> Int {
+        streams[handle]?.source.needsEmptyBuffer == true ? 0 : Self.maxUnsentBytes
+    }
 
     /// Adds a stream, which is due immediately.
     func add(

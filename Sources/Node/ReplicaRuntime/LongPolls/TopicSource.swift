@@ -34,6 +34,8 @@ final class TopicChunkCache {
 /// Streams a topic's messages in order. Only the client's acknowledgements move its cursor.
 final class TopicSource: StreamSource {
     private static let maxItems: Int = 1_000
+    /// A larger chunk may fit only into an empty output buffer.
+    private static let maxQueuedChunk: Int = 128 << 10
 
     let topic: StreamTopic
     private let row: RowKey
@@ -43,12 +45,15 @@ final class TopicSource: StreamSource {
     private let api: HTTPAPI
     /// The last item that was sent; nil until the topic exists.
     private var offset: UInt64?
+    private var generation: UInt64?
+    private(set) var needsEmptyBuffer: Bool = false
 
     init(_ stream: TopicStream, chunks: TopicChunkCache, core: ReplicaCore, api: HTTPAPI) {
         (self.stream, self.chunks, self.core, self.api) = (stream, chunks, core, api)
         row = RowKey(.topic, stream.reader.topic)
         topic = .topic(row)
-        offset = try? stream.reader.locate(in: core.keyspace).get().1
+        let place: TopicReader.Place? = try? stream.reader.locate(in: core.keyspace).get()
+        (offset, generation) = (place?.after, place?.cursor?.generation)
     }
 
     func next(limit: Int) -> StreamChunk {
@@ -56,7 +61,16 @@ final class TopicSource: StreamSource {
         case .failure(let rejection):
             guard offset != nil else { return StreamChunk() }
             return StreamChunk(lines: api.lastLine(rejection, stream.format), isLast: true)
-        case .success((let sequence, _)):
+        case .success(let place):
+            let sequence: MessageSequence = place.sequence
+            if offset == nil, place.after > sequence.last {
+                let line: [UInt8] = api.lastLine(
+                    stream.reader.unreached(place.after), stream.format, context: nil)
+                return StreamChunk(lines: line, isLast: true)
+            }
+            if let cursor = place.cursor, cursor.generation != generation {
+                (offset, generation) = (cursor.offset, cursor.generation)
+            }
             // The stream has waited for the topic, so it must learn of anything that was removed since.
             let after: UInt64 = offset ?? stream.reader.after ?? 0
             let position: TopicChunkCache.Position = .init(
@@ -69,6 +83,8 @@ final class TopicSource: StreamSource {
                     page.lastOffset ?? max(after, sequence.floor)
                 )
             }
+            needsEmptyBuffer = !needsEmptyBuffer && entry.chunk.lines.count > Self.maxQueuedChunk
+            guard !needsEmptyBuffer else { return StreamChunk(hasMore: true) }
             offset = entry.offset
             return entry.chunk
         }

@@ -300,7 +300,7 @@ package final class NodeMetrics {
 
     private static let storedResources: Set<Substring> = [
         "kv", "txn", "leases", "locks", "elections", "semaphores", "barriers", "queues", "tasks", "workers",
-        "schedules", "jobs", "groups", "services",
+        "schedules", "jobs", "groups", "services", "topics",
     ]
 
     private static let safeMethods: Set<String> = ["get", "head", "options"]

@@ -46,7 +46,7 @@ extension RouteEntry {
         )
         .errors(
             .badJSON, .invalid, .badKey, .leaseNotFound, .queueNotFound, .receiptExpired, .txnFailed,
-            .queueFull, .lockHeld),
+            .queueFull, .lockHeld, .topicNotFound, .subscriberNotFound, .messageNotFound, .cursorMoved),
         route(
             .compareKeys, .get, "/diff", .read(.kv, .some),
             Parameter.range + Parameter.freshness + [.from, .to, .keys, .meta, .limit, .cursor, .explain]

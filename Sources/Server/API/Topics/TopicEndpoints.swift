@@ -47,7 +47,8 @@ extension RouteEntry {
         write("subscribe", .put, subscriberPath, Subscribe.self).errors(.invalid, .messageNotFound),
         write("unsubscribe", .delete, subscriberPath, Unsubscribe.self)
             .errors(.topicNotFound, .subscriberNotFound),
-        messages("readSubscription", subscriberPath + "/messages", .acquire(.topics))
+        messages("readSubscription", subscriberPath + "/messages", .acquire(.topics), [.generation])
+            .parameter(.generation, .init(.nonNegative))
             .errors(.subscriberNotFound),
         stream("watchSubscription", subscriberPath + "/watch", .acquire(.topics))
             .errors(.topicNotFound, .subscriberNotFound),
@@ -57,10 +58,10 @@ extension RouteEntry {
 
     private static let subscriberPath: String = "/topics/{topic}/subscribers/{subscriber}"
 
-    private static func messages(_ name: String, _ pattern: String, _ authorization: RouteAuthorization)
-        -> RouteEntry
-    {
-        read(name, pattern, authorization, [.after, .limit, .wait]) { api, request throws(Problem) in
+    private static func messages(
+        _ name: String, _ pattern: String, _ authorization: RouteAuthorization, _ extra: [Parameter] = []
+    ) -> RouteEntry {
+        read(name, pattern, authorization, [.after, .limit, .wait] + extra) { api, request throws(Problem) in
             try TopicReader(request, api).query(
                 limit: try api.limit(request.parameters) ?? api.settings.limits.pageCount)
         }

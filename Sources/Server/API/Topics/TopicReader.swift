@@ -8,8 +8,18 @@ package import WatchProtocol
 
 /// A client's position in a topic.
 package struct TopicReader: Sendable {
+    /// Where a client reads.
+    package struct Place {
+        package let sequence: MessageSequence
+        package let after: UInt64
+        /// The subscriber's cursor and its generation; nil without a subscriber.
+        package var cursor: (offset: UInt64, generation: UInt64)?
+    }
+
     package let topic: String
     private let subscriber: String?
+    /// The generation for which `after` is valid.
+    private let generation: UInt64?
     /// Nil starts at the subscriber's cursor, or else at the oldest message.
     package private(set) var after: UInt64?
 
@@ -17,6 +27,7 @@ package struct TopicReader: Sendable {
         topic = try api.resourceName("topic", request)
         subscriber = request.second == nil ? nil : try api.resourceName("subscriber", request, isSecond: true)
         after = try request.parameters.number(.after, in: 0...UInt64(Int64.max))
+        generation = try request.parameters.number(.generation, in: 0...UInt64(Int64.max))
     }
 
     /// `Last-Event-ID` overrides `after`, because a reconnecting browser repeats the original URL.
@@ -28,15 +39,25 @@ package struct TopicReader: Sendable {
         after = offset
     }
 
-    /// Returns the topic's sequence, and the offset after which the client reads.
-    package func locate(in keyspace: Keyspace) -> Result<(MessageSequence, UInt64), TopicRejection> {
+    package func locate(in keyspace: Keyspace) -> Result<Place, TopicRejection> {
         if let subscriber {
-            return keyspace.subscription(subscriber, to: topic).map {
-                ($0.topic.sequence, after ?? $0.cursor.offset)
+            return keyspace.subscription(subscriber, to: topic).map { topic, cursor in
+                let current: UInt64 = keyspace.generation(of: cursor)
+                let own: UInt64? = generation ?? current == current ? after : nil
+                return Place(
+                    sequence: topic.sequence, after: own ?? cursor.offset, cursor: (cursor.offset, current))
             }
         }
         guard let sequence = keyspace.topic(topic)?.sequence else { return .failure(.notFound(topic)) }
-        return .success((sequence, after ?? sequence.floor))
+        return .success(Place(sequence: sequence, after: after ?? sequence.floor))
+    }
+
+    /// The error for an offset that the topic has not reached.
+    package func unreached(_ offset: UInt64) -> Problem {
+        Problem(
+            .compacted,
+            "the topic '\(topic)' has not reached the offset \(offset), which is from another topic or "
+                + "from before a restore; start again without after")
     }
 
     /// Returns why the client cannot begin to read. One without a subscriber can wait for the first message
@@ -44,13 +65,10 @@ package struct TopicReader: Sendable {
     fileprivate func refusal(in keyspace: Keyspace, _ context: ResponseContext, canWait: Bool) -> Problem? {
         switch locate(in: keyspace) {
         case .failure(let rejection): return canWait && subscriber == nil ? nil : HTTPAPI.problem(rejection)
-        case .success((let sequence, let offset)):
+        case .success(let place):
             // A stale replica may not have reached the offset yet.
-            guard offset > sequence.last, context.consistency == .linearizable else { return nil }
-            return Problem(
-                .compacted,
-                "the topic '\(topic)' has not reached the offset \(offset), which is from another topic or "
-                    + "from before a restore; start again without after")
+            let isAhead: Bool = place.after > place.sequence.last && context.consistency == .linearizable
+            return isAhead ? unreached(place.after) : nil
         }
     }
 
@@ -59,9 +77,9 @@ package struct TopicReader: Sendable {
             if let problem = refusal(in: keyspace, context, canWait: canWait) {
                 return .response(api.problem(problem, traits: traits, context: context))
             }
-            guard case .success((let sequence, let offset)) = locate(in: keyspace) else { return .wait }
+            guard case .success(let place) = locate(in: keyspace) else { return .wait }
             let page: SequencePage = keyspace.page(
-                of: sequence, after: offset, limit: limit, maxBytes: Store.Limits.receiveBytes)
+                of: place.sequence, after: place.after, limit: limit, maxBytes: Store.Limits.receiveBytes)
             if page.count == 0, canWait { return .wait }
             return .response(
                 api.json(revision: keyspace.revision, traits: traits, context: context) { json in
@@ -74,8 +92,9 @@ package struct TopicReader: Sendable {
                         json.endObject()
                     }
                     json.endArray()
-                    json.field("after", offset)
-                    json.field("offset", page.lastOffset ?? offset)
+                    json.field("after", place.after)
+                    json.field("offset", page.lastOffset ?? place.after)
+                    if let cursor = place.cursor { json.field("generation", cursor.generation) }
                     json.field("more", page.hasMore)
                     json.endObject()
                 })

@@ -41,6 +41,12 @@ extension Keyspace {
         coordination.value(sequence.cursorRow(name))
     }
 
+    /// Returns a number that changes whenever a cursor may have moved back, as it also does in a restore.
+    /// A reader's position and acknowledgements are valid for one generation.
+    package func generation(of cursor: SequenceCursor) -> UInt64 {
+        cursor.placement ^ UInt64(UInt32(truncatingIfNeeded: historyID?.rawValue ?? 0))
+    }
+
     /// Returns cursors in name order, starting after `name`.
     package func cursors(in sequence: MessageSequence, after name: String? = nil, limit: Int)
         -> [SequenceCursor]

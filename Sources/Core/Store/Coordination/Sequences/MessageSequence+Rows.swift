@@ -34,7 +34,7 @@ extension Coordination {
     mutating func append(_ message: SequenceMessage, to sequence: inout MessageSequence) {
         var message: SequenceMessage = message
         message.tick = sequence.tick
-        sequence.last = nextNumber()
+        sequence.last = nextToken()
         sequence.count += 1
         sequence.bytes += message.size
         set(sequence.row(.sequenceMessage, at: sequence.last), message)

@@ -2,8 +2,8 @@ package import Primitives
 
 /// Messages in log order, which readers follow with cursors. It is stored in the row of its owner.
 ///
-/// Offsets come from the shared counter. They are not consecutive, but never repeat, not even after a restore
-/// or in a later sequence of the same name. So an old cursor cannot skip a message.
+/// Offsets come from the counter of fencing tokens. They are not consecutive, but never repeat, not even in a
+/// restored or rebuilt cluster, or in a later sequence of the same name. So an old cursor skips no message.
 package struct MessageSequence: FieldCodable, Equatable {
     /// Begins the keys of the sequence's rows, and is below all its offsets.
     var id: UInt64 = 0
@@ -96,12 +96,15 @@ package struct SequenceCursor: FieldCodable, Equatable {
     package var name: String = ""
     /// The reader has acknowledged all messages up to this offset.
     package var offset: UInt64 = 0
+    /// Changes when the cursor is created, or is moved other than by an acknowledgement.
+    var placement: UInt64 = 0
 
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("name", &name)
         try f("offset", &offset)
+        try f.hidden(&placement)
     }
 }
 

@@ -46,13 +46,14 @@ package struct Subscribe: AuthorizedAction {
         }
         var stored: Topic = state.existingOrNewTopic(topic)
         if sequence == nil { state.coordination.store(&stored) }
-        let offset: UInt64 =
-            after ?? old?.offset ?? (start == .oldest ? stored.sequence.floor : stored.sequence.last)
-        var result: SubscriberCursor = state.move(subscriber, of: stored, to: offset)
-        result.isNew = old == nil
+        if let old, after == nil { return SubscriberCursor { $0.cursor = old } }
+        var cursor: SequenceCursor = SequenceCursor()
+        (cursor.name, cursor.placement) = (subscriber, state.coordination.nextToken())
+        cursor.offset = after ?? (start == .oldest ? stored.sequence.floor : stored.sequence.last)
+        state.coordination.set(stored.sequence.cursorRow(subscriber), cursor)
         // A cursor that has moved back has messages for its waiting readers.
         if after != nil { state.coordination.notifications.append(.changed(stored.row)) }
-        return result
+        return SubscriberCursor { ($0.cursor, $0.isNew) = (cursor, old == nil) }
     }
 }
 
@@ -100,6 +101,8 @@ package struct AcknowledgeOffset: AuthorizedAction, Equatable {
     package var offset: UInt64 = 0
     /// Where the cursor must be.
     package var after: UInt64?
+    /// The generation in which the messages were read. In a later one, they must be read again.
+    var generation: UInt64?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -107,11 +110,17 @@ package struct AcknowledgeOffset: AuthorizedAction, Equatable {
         try f("subscriber", &subscriber, .name.required)
         try f("offset", &offset, .number(1...Int64.max).required, "the offset of the last processed message")
         try f("after", &after, .number(0...Int64.max))
+        try f("generation", &generation, .number(0...Int64.max))
     }
 
     package var permission: RequiredPermission { RequiredPermission(.acquire, .topics, topic) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> SubscriberCursor {
+        if let generation, let cursor = try? state.subscription(subscriber, to: topic).get().cursor,
+            generation != state.generation(of: cursor)
+        {
+            return SubscriberCursor { $0.cursor = cursor }
+        }
         if let rejection = rejection(in: state, isExclusive: false) { throw .topic(rejection) }
         return advance(in: &state)
     }
@@ -138,16 +147,9 @@ package struct AcknowledgeOffset: AuthorizedAction, Equatable {
         guard case .success(let found) = state.subscription(subscriber, to: topic) else {
             preconditionFailure("an acknowledgement was not validated")
         }
-        return state.move(subscriber, of: found.topic, to: max(offset, found.cursor.offset))
-    }
-}
-
-extension Keyspace {
-    fileprivate mutating func move(_ subscriber: String, of topic: Topic, to offset: UInt64)
-        -> SubscriberCursor
-    {
-        let cursor: SequenceCursor = SequenceCursor { ($0.name, $0.offset) = (subscriber, offset) }
-        coordination.set(topic.sequence.cursorRow(subscriber), cursor)
+        var cursor: SequenceCursor = found.cursor
+        cursor.offset = max(offset, cursor.offset)
+        state.coordination.set(found.topic.sequence.cursorRow(subscriber), cursor)
         return SubscriberCursor { $0.cursor = cursor }
     }
 }

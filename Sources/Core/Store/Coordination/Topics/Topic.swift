@@ -121,7 +121,7 @@ extension Keyspace {
         if let topic = topic(name) { return topic }
         var topic: Topic = Topic()
         (topic.name, topic.createdAt) = (name, lastTime)
-        topic.sequence = MessageSequence(id: coordination.nextNumber())
+        topic.sequence = MessageSequence(id: coordination.nextToken())
         return topic
     }
 

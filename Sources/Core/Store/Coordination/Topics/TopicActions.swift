@@ -198,7 +198,12 @@ package struct PublishReply: AuthorizedAction {
         }
         guard state.hasCapacityForTopics else { throw .coordination(.full) }
         let isNew: Bool = state.coordination.addReply(body, to: offset, in: &stored.sequence)
-        state.coordination.store(&stored)
+        // Making room at once could remove the request before its sender has got the reply.
+        if stored.sequence.bytes > stored.retention.maxBytes, stored.sequence.dropTimer == 0 {
+            stored.sequence.dropTimer = state.coordination.arm(
+                .sequence(.drop(owner: stored.row)), milliseconds: 1_000)
+        }
+        state.coordination.set(stored.row, stored)
         return PublishedReply { ($0.offset, $0.isNew) = (offset, isNew) }
     }
 }

@@ -59,12 +59,17 @@ extension Keyspace {
     /// Returns the index and rejection of the first topic step that would fail. Like conditions, they are
     /// judged by the state before the transaction.
     func topicRejection(of steps: [Transaction.Step]) -> (place: Int, StepRejection)? {
+        var advanced: [[String]: UInt64] = [:]
         for case (let index, .topic(let step)) in steps.enumerated() {
             switch step.change {
             case .publish: if !hasCapacityForTopics { return (index, .full) }
             case .acknowledge(let action):
                 if let rejection = action.rejection(in: self, isExclusive: true) {
                     return (index, .topic(rejection))
+                }
+                let (topic, name): (String, String) = (action.topic, action.subscriber)
+                if let offset = advanced.updateValue(action.offset, forKey: [topic, name]) {
+                    return (index, .topic(.cursorMoved(topic: topic, subscriber: name, offset: offset)))
                 }
             }
         }

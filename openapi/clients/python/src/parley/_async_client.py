@@ -295,7 +295,7 @@ class AsyncClient:
         query: Query
         if isinstance(message, TopicMessage):
             path = _topics.subscriber_path(message.topic, message.subscriber)
-            query = {"offset": message.offset}
+            query = {"offset": message.offset, "generation": message._generation}
         else:
             path, query = f"/queues/{segment(message.queue)}", {"receipt": message.receipt}
         await self._write("POST", f"{path}/ack", query, fence=fence)

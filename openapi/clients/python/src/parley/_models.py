@@ -131,9 +131,10 @@ class TopicMessage:
     traceparent: str | None
     # The cursor's offset once all earlier messages are acknowledged.
     _after: int = field(repr=False, compare=False)
+    _generation: int = field(repr=False, compare=False)
 
     @classmethod
-    def _parse(cls, topic: str, subscriber: str, after: int, fields: JSONObject) -> Self:
+    def _parse(cls, topic: str, subscriber: str, after: int, generation: int, fields: JSONObject) -> Self:
         return cls(
             topic,
             subscriber,
@@ -144,6 +145,7 @@ class TopicMessage:
             fields.get("gap", False),
             fields.get("traceparent"),
             after,
+            generation,
         )
 
 

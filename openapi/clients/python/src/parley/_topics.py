@@ -30,14 +30,18 @@ async def batches(
     max_outage: float | None,
 ) -> AsyncGenerator[list[TopicMessage], None]:
     path = subscriber_path(topic, subscriber)
-    # Reading from the cursor would repeat the messages that are not acknowledged yet.
-    position: int = (await transport.send(Request("PUT", path, {"start": start}))).json["offset"]
+    await transport.send(Request("PUT", path, {"start": start}))
+    # Reading from the cursor each time would repeat the messages that are not acknowledged yet.
+    position: int | None = None
+    generation: int | None = None
     while True:
-        query = {"after": position, "limit": _BATCH_SIZE}
+        query = {"after": position, "generation": generation, "limit": _BATCH_SIZE}
         poll = Request("GET", f"{path}/messages", query, wait=POLL_SECONDS)
+        page = (await transport.poll(poll, max_outage)).json
+        position, generation = int(page["after"]), int(page["generation"])
         batch: list[TopicMessage] = []
-        for item in (await transport.poll(poll, max_outage)).json["items"]:
-            message = TopicMessage._parse(topic, subscriber, position, item)
+        for item in page["items"]:
+            message = TopicMessage._parse(topic, subscriber, position, generation, item)
             if message.is_gap and not include_gaps:  # A gap is always the first item.
                 raise GapError(topic, message.offset)
             batch.append(message)
