@@ -8,7 +8,7 @@ import Store
 /// totals of all shards.
 final class QuotaController: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .milliseconds(250)
-    /// The least time between two reports, and between two updates of a shard's share.
+    /// The least time between two updates of a shard's share.
     private static let writeInterval: Instant.TimeAmount = .seconds(1)
     /// As for node reports, all nodes together add at most 20 entries a second.
     private static let intervalPerMember: Instant.TimeAmount = .milliseconds(50)
@@ -52,7 +52,8 @@ final class QuotaController: EnvironmentAccess {
             host.loops.run(on: replica) { [shares] in $0.submit(SetQuotaShares { $0.shares = shares }) }
         }
         guard !action.reports.isEmpty, nextReport <= now, root.core.leaderHint != nil else { return }
-        nextReport = now + max(Self.writeInterval, Self.intervalPerMember * memberList.members.count)
+        // Usage that is not reported yet counts as free, so the other shards would be given it again.
+        nextReport = now + Self.intervalPerMember * memberList.members.count
         root.submit(action)
     }
 }
