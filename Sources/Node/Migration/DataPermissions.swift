@@ -5,7 +5,7 @@ private let nodeFileNames: Set = [
     "identity", "identity.new", "identity.tmp", "standing", "log.extent", "lock", "reserve", "joining",
     "joining.parley",
     "joining.parley.part", "recovery-token", "backup-id", "peer-secret", "log", "checkpoints",
-    "backup-recipients", "backup-watermark", "rejoining", "member-key",
+    "backup-recipients", "backup-watermark", "rejoining", "member-key", "process",
 ]
 
 /// Removes other users' access to an existing data directory. Returns a warning if stored data stays
