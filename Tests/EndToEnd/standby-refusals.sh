@@ -16,10 +16,13 @@ check "a port in use stops a standby at its start" says "in use" timeout 20 "$PA
     --listen "127.0.0.1:$((PORT + 10))" --listen-etcd "127.0.0.1:$PORT" --backup-to "$WORK/b" --standby
 check "and so does an audit log that can't be opened" says "^parley: --audit-log" timeout 20 "$PARLEY_BIN" serve --name s \
     --data-dir "$WORK/s" --listen "127.0.0.1:$((PORT + 10))" --audit-log "$WORK/no/audit" --backup-to "$WORK/b" --standby
+# A standby knows only the shards that the backups have.
+within 30 says 'app\.2 .*current' "$PARLEY_BIN" backup list "$WORK/b"
+sleep 2
 standby 2
 standby 3
 for i in 2 3; do within 30 ready_is "$i" 1; done
-check "a shard on a node that is down is refused" says "can't serve without n4" promote "$WORK/b"
+check "a shard on a node that is down is refused" says "can't serve without n4; to promote" promote "$WORK/b"
 standby 4
 within 30 ready_is 4 1
 
