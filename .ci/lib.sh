@@ -124,6 +124,8 @@ start_script() {
     local mode=$1 name=$2 port=$next_port log
     log=$(log_of "$name")
     next_port=$((next_port + 100))
+    # From 32768 on, outgoing connections may take a port first. The first scripts have long ended by then.
+    [ "$next_port" -lt 32600 ] || next_port=17071
     rm -f "$log.result"
     (
         trap 'stop_jobs; exit 143' HUP TERM
