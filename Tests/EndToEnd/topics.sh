@@ -68,6 +68,7 @@ same "a second reply loses" true "$(call 1 "$rpc/reply?offset=$request" -d late 
 same "without a reply, the status is 202" 202 "$(call 1 "$rpc/request?wait=100ms" -d ping -o /dev/null -w '%{http_code}')"
 
 call 1 $rpc -X PUT --json '{"max_bytes":1024}' >/dev/null
+same "an omitted setting is kept" 1024 "$(call 1 $rpc -X PUT --json '{"retention_ms":3600000}' | jq .max_bytes)"
 call 1 $rpc/subscribers/slow -X PUT >/dev/null
 call 1 "$rpc?timeout=[10-29]s" -d m >/dev/null
 same "a slow subscriber gets a gap" "gap m m m m m m m" "$(call 2 $rpc/subscribers/slow/messages | bodies)"

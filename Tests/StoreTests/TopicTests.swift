@@ -11,8 +11,8 @@ extension TimedStore {
     }
 
     fileprivate mutating func retain(milliseconds: Int64 = 1_000_000, bytes: Int = 1 << 20) {
-        let retention = Retention { ($0.milliseconds, $0.maxBytes) = (milliseconds, bytes) }
-        #expect(apply(.act(PutTopic { ($0.topic, $0.retention) = ("t", retention) })).isCoordination)
+        let put = PutTopic { ($0.topic, $0.milliseconds, $0.maxBytes) = ("t", milliseconds, bytes) }
+        #expect(apply(.act(put)).isCoordination)
     }
 
     @discardableResult

@@ -106,6 +106,11 @@ enum Kind: String, CaseIterable {
         case .namespace:
             ["shards": Tree(.plain("1")), "max_bytes": Tree(.plain("0")), "leader_zone": Tree(.string(""))]
         case .user: ["roles": Tree(.list([])), "max_token_ttl": Tree(.string("0s"))]
+        case .topic:
+            [
+                "retention_ms": Tree(.plain("\(Retention().milliseconds)")),
+                "max_bytes": Tree(.plain("\(Retention().maxBytes)")),
+            ]
         default: [:]
         }
     }

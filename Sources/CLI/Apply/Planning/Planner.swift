@@ -256,7 +256,7 @@ struct Planner {
         // A shorter retention_ms removes nothing at once, because it restarts the messages' ages.
         if change.fields.contains("max_bytes"), state["messages"]?.integer ?? 0 > 1,
             let put = ServerRules.operation(resource.id, resource.settings)?.action as? PutTopic,
-            state["bytes"]?.integer ?? 0 > put.retention.maxBytes
+            state["bytes"]?.integer ?? 0 > put.maxBytes ?? .max
         {
             cascades[change.id] = [Cascade(text: "drops the oldest messages", needsConfirmation: true)]
         }

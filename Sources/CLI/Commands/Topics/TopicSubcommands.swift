@@ -108,11 +108,8 @@ struct TopicSubcommand: ParsableCommand {
     }
 
     struct Configure: ParsableCommand {
-        private static let maxAttempts: Int = 5
-
         static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "set", abstract: "Create or configure a topic; omitted settings are kept.",
-            discussion: "Keeping a setting needs read permission on the topic, besides write.")
+            commandName: "set", abstract: "Create or configure a topic; omitted settings are kept.")
         @Argument(help: "The topic.") var topic: String
         @Option(help: ArgumentHelp("Drop messages older than this; 7d in a new topic.", valueName: "time"))
         var retention: DurationArgument?
@@ -124,48 +121,13 @@ struct TopicSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            guard !creation.ifAbsent, retention == nil || maxBytes == nil else {
-                return try creation.send(put(keeping: nil), topic, connection)
-            }
-            for _ in 0..<Self.maxAttempts {
-                let request: ParleyRequest = try conditionalPut()
-                do throws(CommandFailure) { return try sendAndPrint(request, connection) } catch {
-                    guard error.code == .preconditionFailed else { throw error }
-                }
-            }
-            throw CommandFailure(.preconditionFailed, "other clients keep changing the topic's settings")
-        }
-
-        /// A PUT replaces both settings, so it must fail if the one that it repeats has changed.
-        private func conditionalPut() throws(CommandFailure) -> ParleyRequest {
-            var client: ClusterClient<CurlTransport> = try connection.client()
-            do throws(ClientError) {
-                let current: ParleyResponse = try client.sendChecked(
-                    ParleyRequest("GET", ParleyRequest.path("/topics", topic)))
-                var request: ParleyRequest = put(keeping: try current.json())
-                if let etag = current.header("etag") { request.headers.append(("If-Match", etag)) }
-                return request
-            } catch {
-                guard case .refused(let problem) = error, problem.code == "topic_not_found" else {
-                    throw CommandFailure(error)
-                }
-                var request: ParleyRequest = put(keeping: nil)
-                request.headers.append(("If-None-Match", "*"))
-                return request
-            }
-        }
-
-        private func put(keeping current: JSONValue?) -> ParleyRequest {
-            let milliseconds: UInt64? = retention.map { UInt64(clamping: $0.span.milliseconds) }
-            let bytes: UInt64? = maxBytes.map { UInt64(clamping: $0.bytes) }
             var json: JSONWriter = JSONWriter()
             json.beginObject()
-            if let value = milliseconds ?? current?.number("retention_ms") {
-                json.field("retention_ms", value)
-            }
-            if let value = bytes ?? current?.number("max_bytes") { json.field("max_bytes", value) }
+            if let retention { json.field("retention_ms", UInt64(clamping: retention.span.milliseconds)) }
+            if let maxBytes { json.field("max_bytes", UInt64(clamping: maxBytes.bytes)) }
             json.endObject()
-            return .json("PUT", ParleyRequest.path("/topics", topic), json.take())
+            let path: String = ParleyRequest.path("/topics", topic)
+            try creation.send(.json("PUT", path, json.take()), topic, connection)
         }
     }
 

@@ -10,15 +10,19 @@ enum TopicActions {
 }
 
 /// Creates a topic or changes its retention. It works in a full store, since it can free space.
+///
+/// Omitted settings are kept, because a return to the default could drop messages.
 package struct PutTopic: AuthorizedAction {
     package static let code: ActionCode = ActionCode(17, 1)
     package var topic: String = ""
-    package var retention: Retention = Retention()
+    package var milliseconds: Int64?
+    package var maxBytes: Int?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("topic", &topic, .name.required)
-        try retention.fields(&f)
+        try f("retention_ms", &milliseconds, .duration(Retention.durations))
+        try f("max_bytes", &maxBytes, .number(Retention.sizes))
     }
 
     package var permission: RequiredPermission { RequiredPermission(.write, .topics, topic) }
@@ -28,10 +32,11 @@ package struct PutTopic: AuthorizedAction {
         let isNew: Bool = state.topic(topic) == nil
         if isNew { try state.requireSpace(forRowOf: self) }
         var stored: Topic = state.existingOrNewTopic(topic)
-        if stored.retention.milliseconds != retention.milliseconds {
+        if let milliseconds, milliseconds != stored.retention.milliseconds {
             state.coordination.resetAges(in: &stored.sequence)
+            stored.retention.milliseconds = milliseconds
         }
-        stored.retention = retention
+        if let maxBytes { stored.retention.maxBytes = maxBytes }
         state.coordination.store(&stored)
         return ConfiguredTopic { ($0.topic, $0.isNew) = (stored, isNew) }
     }
