@@ -101,7 +101,7 @@ let package = Package(
         target("Core/HTTP", ["Primitives"], pure),
         target("Core/Consensus", ["Primitives"], pure),
         target("Core/Diagnostics", ["Primitives", "JSON"], pure),
-        target("Core/Store", ["Primitives", "CMemory"], pure),
+        target("Core/Store", ["Primitives", "Clocks", "CMemory"], pure),
         target("Core/WAL", ["Primitives", "Consensus", "CMemory"], pure),
 
         // A node's replicated state and the peer wire format

@@ -219,6 +219,7 @@ extension Table {
         noun: "message",
         columns: [
             ("MESSAGE", "id"), ("FROM", "from"), ("CHANNEL", "channel"), ("TIME", "time"), ("BODY", "body"),
+            ("NOTE", "reason"),
         ], paging: .none)
     static let users = Table(
         noun: "user",

@@ -15,6 +15,8 @@ public struct Broadcast: Sendable {
         case send(to: NodeID, bytes: [UInt8])
         /// Deliver a message to the application.
         case deliver(BroadcastMessage)
+        /// Tell the application that up to this many messages will not be delivered.
+        case missed(UInt64)
     }
 
     /// A message of a uniform broadcast (delivered only once a majority has it) that some nodes may not have
@@ -31,6 +33,8 @@ public struct Broadcast: Sendable {
     public let options: BroadcastOptions
     /// The other nodes, ordered by ID. The list may change at any time.
     public var peers: [NodeID]
+    /// The nodes of which a majority must have a uniform message; empty for all nodes.
+    public var voters: Set<NodeID> = []
 
     private var localCounters = BroadcastCounters()
     private var numbers = [UInt64](repeating: 0, count: BroadcastKind.allCases.count + 1)
@@ -107,7 +111,6 @@ public struct Broadcast: Sendable {
         _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
         guard peers.contains(peer), let message = try? CausalDelivery.Message(from: payload),
-            message.id.origin == localID || peers.contains(message.id.origin),
             message.id.kind != .bestEffort || message.id.origin == peer
         else {
             localCounters.malformed += 1
@@ -119,7 +122,9 @@ public struct Broadcast: Sendable {
             return message.id.kind == .uniform ? confirm(message.id, by: peer, into: &effects) : ()
         }
         switch seen.record(message.id, limit: options.maxTrackedNumbers) {
-        case .late: localCounters.late += 1
+        case .late:
+            localCounters.late += 1
+            effects.append(.missed(1))
         case .duplicate:
             localCounters.duplicates += 1
             if message.id.kind == .uniform { confirm(message.id, by: peer, into: &effects) }
@@ -129,9 +134,7 @@ public struct Broadcast: Sendable {
 
     /// Delivers the causal messages whose wait has timed out.
     public mutating func wake(at now: Instant, into effects: inout [Effect]) {
-        var ready: [CausalDelivery.Message] = []
-        causal.wake(at: now, into: &ready)
-        for message in ready { deliver(message, into: &effects) }
+        advanceCausal(into: &effects) { $0.wake(at: now, into: &$1) }
     }
 
     // MARK: Helpers
@@ -150,15 +153,14 @@ public struct Broadcast: Sendable {
             deliver(message, into: &effects)
         case .causal:
             relay(payload, except: [id.origin, peer], into: &effects)
-            var (message, ready) = (message, [CausalDelivery.Message]())
-            // Drop dependencies on non-members, so that they neither block delivery nor use memory.
-            message.vector.removeAll { !isMember($0.node) }
-            causal.receive(message, at: now, into: &ready)
-            for message in ready { deliver(message, into: &effects) }
+            var message = message
+            // Drop dependencies on unknown nodes, so that they neither block delivery nor use memory.
+            message.vector.removeAll { !isMember($0.node) && !causal.knows($0.node) }
+            advanceCausal(into: &effects) { $0.receive(message, at: now, into: &$1) }
         case .uniform:
             guard evictIfFull() else {
                 localCounters.overflows += 1
-                return
+                return effects.append(.missed(1))
             }
             // In uniform broadcast, a relayed copy serves as the acknowledgement. So relay the message to all
             // peers, including the one that sent it.
@@ -166,6 +168,17 @@ public struct Broadcast: Sendable {
             pending[id] = Pending(bytes: message.bytes, holders: [localID, peer])
             checkQuorum(id, into: &effects)
         }
+    }
+
+    /// Delivers the causal messages that have become ready, after a notice of any that were skipped for them.
+    private mutating func advanceCausal(
+        into effects: inout [Effect], _ step: (inout CausalDelivery, inout [CausalDelivery.Message]) -> Void
+    ) {
+        var ready: [CausalDelivery.Message] = []
+        let skipped = causal.skipped
+        step(&causal, &ready)
+        if causal.skipped != skipped { effects.append(.missed(causal.skipped &- skipped)) }
+        for message in ready { deliver(message, into: &effects) }
     }
 
     private mutating func relay(
@@ -192,7 +205,8 @@ public struct Broadcast: Sendable {
     private mutating func checkQuorum(_ id: BroadcastID, into effects: inout [Effect]) {
         guard let entry = pending[id] else { return }
         let nodeCount = peers.count + 1
-        var hasMajority = entry.holders.count * 2 > nodeCount
+        let deciders = voters.isEmpty ? Set(peers + [localID]) : voters
+        var hasMajority = entry.holders.count(where: deciders.contains) * 2 > deciders.count
         if isPlanted(.uniformDoesNotWait) { hasMajority = true }
         if !entry.isDelivered, hasMajority {
             pending[id]?.isDelivered = true

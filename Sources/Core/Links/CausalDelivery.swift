@@ -48,6 +48,9 @@ struct CausalDelivery: Sendable {
     /// The causal dependencies of a message sent now, ordered by node.
     var dependencies: [CausalEntry] { vector.values.filter { $0.count > 0 }.sorted { $0.node < $1.node } }
 
+    /// Whether a message of this node was delivered or is waiting.
+    func knows(_ node: NodeID) -> Bool { vector[node] != nil || held[node] != nil }
+
     /// Records a message that this node broadcast. It never has to wait, because it depends only on messages
     /// that this node has already delivered.
     mutating func recordOwn(_ id: BroadcastID) {
@@ -58,6 +61,8 @@ struct CausalDelivery: Sendable {
     mutating func receive(_ message: Message, at now: Instant, into delivered: inout [Message]) {
         if isLate(message.id) {
             late += 1
+            // A later process of its origin has overtaken it, which no count of skipped messages includes.
+            if message.id.process != vector[message.id.origin]?.process { skipped &+= 1 }
             return
         }
         if heldCount >= maxHeld { skipMissing(into: &delivered) }

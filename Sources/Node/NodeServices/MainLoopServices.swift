@@ -7,7 +7,7 @@ import Platform
 /// What exists once in a process, and only the main event loop uses.
 package final class MainLoopServices {
     package let datagrams: DatagramTransport
-    package let inboxes: Inboxes
+    package let inboxes: LinkInboxes
     /// The delivery records of the messages that this node sent.
     package let outbox: Outbox = Outbox()
     package let auditTrail: AuditTrail
@@ -21,8 +21,7 @@ package final class MainLoopServices {
         processID: UInt64, hasAuditFile: Bool
     ) {
         datagrams = DatagramTransport(socket: socket, memberList: memberList, processID: processID)
-        inboxes = Inboxes(
-            localName: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
+        inboxes = LinkInboxes(capacity: configuration.memory.share(of: LinkInboxes.byteLimit))
         auditTrail = AuditTrail(process: processID, hasFile: hasAuditFile)
         faultControl = configuration.enablesFaults ? FaultControl() : nil
         nodeName = configuration.name

@@ -44,7 +44,7 @@ package final class RootComponents: EnvironmentAccess {
         let auth: AuthComponents = AuthComponents(
             services: services, network: network, replica: hosted, process: process)
         let messaging: MessagingComponents = MessagingComponents(
-            services: services, network: network, replica: hosted, operations: replica.operations)
+            services: services, network: network, replica: hosted)
         let diagnostics: DiagnosticsComponents = DiagnosticsComponents(
             services: services, network: network, replica: hosted, operations: replica.operations)
         let faultEndpoint: FaultEndpoint = FaultEndpoint(
@@ -57,7 +57,7 @@ package final class RootComponents: EnvironmentAccess {
         passwords = auth.passwords
         collector = diagnostics.collector
         shutdown = ShutdownCoordinator(drain: replica.drain, http: process.http, gossip: gossip)
-        queries = NodeQueryHandler(replica: replica, messaging: messaging, diagnostics: diagnostics)
+        queries = NodeQueryHandler(replica: replica, diagnostics: diagnostics)
         requestRouter = RootRequestRouter(
             replica: replica, auth: auth, messaging: messaging, faultEndpoint: faultEndpoint, queries: queries
         )
@@ -72,7 +72,7 @@ package final class RootComponents: EnvironmentAccess {
         let components: [any LoopComponent] = [
             diagnostics.endpoint, collector, gossip, AuditPublisher(services: services), services.rateLimits,
             auth.largeBodies, messaging.receiver, MemberBootstrapper(services: services), peerAuth,
-            messaging.snapshotRecorder, discovery, shutdown, InboxNotifier(services: services),
+            messaging.reporter, discovery, shutdown, EventNotifier(services: services),
             auth.auditEndpoint, auth.logins.requests, auth.logins.discovery,
             diagnostics.metrics, readmission, SecretRotator(services: services),
             CertificateRenewer(services: services),

@@ -5,14 +5,12 @@ import ReplicaRuntime
 /// Passes the requests that only the root replica receives to their handlers.
 final class RootRequestRouter: RequestDelegate {
     private let responder: Responder
-    private let writes: WriteHandler
     private let issuer: CredentialIssuer
     private let joinEndpoint: JoinEndpoint
     private let auditEndpoint: AuditEndpoint
     private let largeBodies: LargeBodyScreen
     private let messageSender: MessageSender
     private let events: EventHandler
-    private let globalSnapshots: GlobalSnapshotHandler
     private let faultEndpoint: FaultEndpoint
     private let queries: NodeQueryHandler
 
@@ -21,7 +19,6 @@ final class RootRequestRouter: RequestDelegate {
         faultEndpoint: FaultEndpoint, queries: NodeQueryHandler
     ) {
         responder = replica.services.responder
-        writes = replica.hostedReplica.writes
         issuer = auth.issuer
         joinEndpoint = JoinEndpoint(
             services: replica.services, issuer: auth.issuer, writes: replica.hostedReplica.writes)
@@ -29,18 +26,14 @@ final class RootRequestRouter: RequestDelegate {
         largeBodies = auth.largeBodies
         messageSender = messaging.messageSender
         events = messaging.events
-        globalSnapshots = messaging.globalSnapshots
         self.faultEndpoint = faultEndpoint
         self.queries = queries
     }
 
     func dispatch(_ plan: Plan, on handle: RequestHandle) {
         switch plan {
-        case .write(let plan): writes.write(messageSender.stamped(plan), on: handle)
         case .message(let plan): messageSender.send(plan, on: handle, isCurrent: false)
         case .messages(let plans, let traits): messageSender.send(plans, traits, on: handle, isCurrent: false)
-        case .messageRecord(let id, let traits):
-            messageSender.serveRecord(id, traits, on: handle)
         case .events(let plan): events.serve(plan, on: handle)
         case .audit(let plan): auditEndpoint.serve(plan, on: handle)
         case .broadcast(let plan): messageSender.broadcast(plan, on: handle)
@@ -64,15 +57,6 @@ final class RootRequestRouter: RequestDelegate {
             messageSender.send(plans, traits, on: handle, isCurrent: true)
         case .largeBody(let connection):
             largeBodies.rejectIfUnauthenticated(on: connection, hasCaughtUp: failure == nil)
-        default: fatalError("the replica serves its other requests itself")
-        }
-    }
-
-    func resume(_ waiter: Waiter, isOver: Bool) {
-        switch waiter.cause {
-        case .message(let plan): queries.resume(waiter, plan: plan, isOver: isOver)
-        case .snapshot(let plan, let id): globalSnapshots.resume(plan, id, waiter, isOver: isOver)
-        case .delivery(let plan, let id): messageSender.resume(waiter, plan: plan, id: id, isOver: isOver)
         default: fatalError("the replica serves its other requests itself")
         }
     }

@@ -57,7 +57,7 @@ extension ChangedKeys {
                 add(key)
             case .deleteRange(let range): addDeletion(of: range)
             case .transaction(let nested): if case .transaction(let inner) = result { add(inner, of: nested) }
-            case .get, .list, .enqueue, .acknowledge, .topic: break
+            case .get, .list, .enqueue, .acknowledge, .topic, .participant: break
             }
         }
     }

@@ -111,7 +111,7 @@ package enum NodeSimulation {
             RegisterWorkload(cluster), WatchWorkload(cluster, journal: journal), LockWorkload(cluster),
             RevocationWorkload(cluster), NamespaceWorkload(cluster), MixedWorkload(cluster),
             FloodWorkload(cluster), RestoreWorkload(cluster), CounterWorkload(cluster),
-            TopicWorkload(cluster),
+            TopicWorkload(cluster), BankWorkload(cluster), BroadcastWorkload(cluster),
         ]
         // Without some of the load, other states are reached, such as quiescent groups.
         let workloads: [Workload] = [journal] + optional.filter { _ in scheduler.plan.coinFlip() }

@@ -11,28 +11,27 @@ struct SendSubcommand: ParsableCommand, AcceptsRawBytes {
         abstract: "Send a message to the inbox of a node or a participant.",
         discussion: """
               parley send n2 hello
-              parley send n2,n3 --ordering fifo --channel orders -
+              parley send n2,n3 --delivery reliable --ordering fifo --channel orders -
               parley sent 01JDABCDEFGHJKMNPQRSTVWXYZ
 
-            unreliable: sent once. stubborn: resent until --ttl expires or the message is consumed; it may \
-            arrive more than once. reliable: resent until it is acknowledged; it arrives once as long as \
-            neither process restarts. logged: stored on a majority of nodes until it is consumed; it \
-            survives crashes, and all recipients see the same order.
+            logged: stored on a majority of nodes until it is consumed; it survives crashes, and all \
+            recipients see the same order. reliable: resent until it is acknowledged; it arrives once as \
+            long as neither process restarts. stubborn: resent until --ttl expires or the message is \
+            consumed; it may arrive more than once. unreliable: sent once.
             """)
 
     enum Delivery: String, ExpressibleByArgument, CaseIterable { case unreliable, stubborn, reliable, logged }
     enum Ordering: String, ExpressibleByArgument, CaseIterable { case none, fifo, causal, total }
 
-    @Argument(help: "A node, a comma-separated list of nodes, or * for all others.") var to: String
+    @Argument(help: "A name, a comma-separated list of names, or * for all other nodes.") var to: String
     @Argument(help: "The message; - for standard input.") var body: String
-    @Option(help: "The delivery guarantee. (default: reliable, or logged for total order)") var delivery:
-        Delivery?
+    @Option(help: "The delivery guarantee. (default: logged)") var delivery: Delivery?
     @Option(help: "The delivery order. (default: none)") var ordering: Ordering?
     @Option(help: "The channel, which separates streams of messages.") var channel: String?
     @Option(help: "The sender. (default: the node's name)") var from: String?
     @Option(
         help: ArgumentHelp(
-            "How long to keep trying to deliver the message. (default: 1h)", valueName: "duration"))
+            "When the message expires. (default: never, or 1h if it is not logged)", valueName: "duration"))
     var ttl: String?
     @Option(help: "An idempotency key: retries with the same key deliver the message once.") var key: String?
     @Flag(help: "Wait until the outcome of the delivery is known.") var wait = false
@@ -56,7 +55,21 @@ struct SendSubcommand: ParsableCommand, AcceptsRawBytes {
             }
             if wait { request.query.append(("wait", "ack")) }
             request.body = bytes
-            try sendAndPrint(request, connection)
+            // Only the log recognises a key at another node.
+            if delivery ?? .logged == .logged, key == nil { request.makeIdempotent() }
+            var client = try connection.client()
+            let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+            printResponse(response.body)
+            try check(response)
+        }
+    }
+
+    /// Fails unless every recipient has the message, or may still get it.
+    private func check(_ response: ParleyResponse) throws(CommandFailure) {
+        let good = wait ? ["delivered", "acked"] : ["delivered", "sent"]
+        for delivery in (try? JSONValue(parsing: response.body))?["deliveries"]?.members ?? [] {
+            guard let state = delivery.value.string, !good.contains(state) else { continue }
+            throw CommandFailure(.failure, "the message has not reached '\(delivery.name)': its status is \(state)")
         }
     }
 }
@@ -98,7 +111,7 @@ struct InboxSubcommand: ParsableCommand {
     @Flag(help: "Remove the messages that are shown.") var take = false
     @Flag(help: "Keep consuming new messages, printing each as a line of JSON.") var follow = false
     @Option(help: ArgumentHelp("Acknowledge this message.", valueName: "id")) var ack: String?
-    @Option(help: ArgumentHelp("Acknowledge this message and all earlier ones.", valueName: "id")) var upto:
+    @Option(help: ArgumentHelp("Acknowledge it and all before it on its channel.", valueName: "id")) var upto:
         String?
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -106,15 +119,16 @@ struct InboxSubcommand: ParsableCommand {
     func validate() throws {
         if let max, max < 1 { throw ValidationError("--max \(max): it must be at least 1") }
         guard ack == nil || upto == nil else { throw ValidationError("--ack and --upto exclude each other") }
-        guard ack ?? upto == nil || (channel == nil && max == nil && wait == nil && !take && !follow) else {
-            throw ValidationError("--ack and --upto can't be combined with other options")
+        guard ack ?? upto == nil || (max == nil && wait == nil && !take && !follow) else {
+            throw ValidationError("--ack and --upto can only be combined with --channel")
         }
     }
 
     func run() throws {
         let path = "/inbox/\(percentEncoded(name.rawBytes))"
         if ack != nil || upto != nil {
-            let query: [(name: String, value: String?)] = ack.map { [("id", $0)] } ?? [("upto", upto)]
+            var query: [(name: String, value: String?)] = ack.map { [("id", $0)] } ?? [("upto", upto)]
+            if let channel { query.append(("channel", channel)) }
             return try sendAndPrint(ParleyRequest("POST", path + "/ack", query: query), connection)
         }
         var request = ParleyRequest("GET", path)

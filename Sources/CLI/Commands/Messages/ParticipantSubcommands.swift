@@ -14,8 +14,8 @@ struct ParticipantCommands: ParsableCommand {
               parley participant step a --state '{"balance":90}' --send b=10
               parley participant snapshot
 
-            A participant's home is the node where it registered, which keeps its inbox and its state in \
-            memory. The participant expires with its lease unless it registers again in time.
+            The inbox and the state are replicated. A participant expires unless it registers again, reads \
+            its inbox or takes a step in time. Its data then stays for 7 days.
             """,
         subcommands: [
             ParticipantRegister.self, ParticipantList.self, ParticipantShow.self,
@@ -66,7 +66,7 @@ struct ParticipantList: ParsableCommand {
 struct ParticipantShow: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "Show a participant's lease and its home node, which keeps its inbox and state.")
+        abstract: "Show a participant's lease and its home node, to which links deliver.")
 
     @Argument(help: "The participant's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions

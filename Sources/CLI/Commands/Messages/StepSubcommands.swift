@@ -9,7 +9,7 @@ struct ParticipantStepSubcommand: ParsableCommand {
         abstract: "In one atomic step, consume a participant's messages, update its state and send messages.",
         discussion: """
               parley participant step a --state '{"balance":90}' --send b=10
-              parley participant step b --take 01JDABCDEFGHJKMNPQRSTVWXYZ --state 10
+              parley participant step b --take 01JDABCDEFGHJKMNPQRSTVWXYZ --state 10 --put paid=10
 
             A snapshot sees either all of a step or none of it.
             """)
@@ -20,7 +20,16 @@ struct ParticipantStepSubcommand: ParsableCommand {
     @Option(help: "The participant's new state, as JSON of up to 64 KiB.") var state: String?
     @Option(help: ArgumentHelp("A recipient and a message; may be repeated.", valueName: "name=text"))
     var send: [String] = []
+    @Option(help: ArgumentHelp("A key to write; may be repeated.", valueName: "key=value"))
+    var put: [String] = []
+    @Option(help: "An idempotency key: a step that is repeated with it takes effect once.") var key: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func validate() throws {
+        guard key?.utf8.allSatisfy({ 33...126 ~= $0 }) ?? true else {
+            throw ValidationError("--key: it must consist of visible ASCII characters")
+        }
+    }
 
     func run() throws {
         var json = JSONWriter()
@@ -36,18 +45,35 @@ struct ParticipantStepSubcommand: ParsableCommand {
         json.name("send")
         json.beginArray()
         for message in send {
-            guard let middle = message.firstIndex(of: "=") else {
-                throw ValidationError("--send \(message): expected the form name=text")
-            }
+            try write(message, of: "--send", as: ("to", "body"), to: &json)
+        }
+        json.endArray()
+        json.name("then")
+        json.beginArray()
+        for item in put {
             json.beginObject()
-            json.field("to", String(message[..<middle]))
-            json.field("body", String(message[middle...].dropFirst()))
+            json.name("put")
+            try write(item, of: "--put", as: ("key", "value"), to: &json)
             json.endObject()
         }
         json.endArray()
         json.endObject()
-        try sendAndPrint(
-            .json("POST", ParleyRequest.path("/participants", name, "/step"), json.take()), connection)
+        var request = ParleyRequest.json(
+            "POST", ParleyRequest.path("/participants", name, "/step"), json.take())
+        request.makeIdempotent(key: key)
+        try sendAndPrint(request, connection)
+    }
+
+    private func write(
+        _ pair: String, of option: String, as names: (String, String), to json: inout JSONWriter
+    ) throws {
+        guard let middle = pair.firstIndex(of: "=") else {
+            throw ValidationError("\(option) \(pair): expected the form name=text")
+        }
+        json.beginObject()
+        json.field(names.0, String(pair[..<middle]))
+        json.field(names.1, String(pair[middle...].dropFirst()))
+        json.endObject()
     }
 }
 
@@ -56,10 +82,10 @@ struct ParticipantSnapshot: ParsableCommand {
         commandName: "snapshot",
         abstract: "Take a consistent global snapshot of all participants' states and in-flight messages.",
         discussion: """
-              parley participant snapshot --timeout 2s
+              parley participant snapshot
 
             No participant is paused, yet the snapshot never shows a message as received but not sent. \
-            Those that do not respond in time are listed under missing.
+            It has only logged messages.
             """)
 
     @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -92,11 +92,9 @@ struct TopicReply: ParsableCommand, AcceptsRawBytes {
 private func post(_ argument: String, to path: String, query: [(name: String, value: String?)] = [])
     throws(CommandFailure) -> ParleyRequest
 {
-    let key: String = (0..<2).map { _ in hexadecimal(UInt64.random(in: 0 ... .max), digits: 16) }.joined()
     var request: ParleyRequest = ParleyRequest(
-        "POST", path, query: query,
-        headers: [("Content-Type", "application/octet-stream"), ("Idempotency-Key", "topic-" + key)],
+        "POST", path, query: query, headers: [("Content-Type", "application/octet-stream")],
         body: try readArgument(argument, limit: 1 << 20))
-    request.isIdempotent = true
+    request.makeIdempotent()
     return request
 }

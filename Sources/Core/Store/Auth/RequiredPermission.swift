@@ -245,6 +245,7 @@ extension Keyspace {
             case .list(let range, _): try authorizer.require(RequiredPermission(.read, .kv, .all(range)))
             case .transaction(let nested): try require(nested, of: authorizer)
             case .topic(let step): try authorizer.require(step.permission)
+            case .participant(let step): try authorizer.require(all: step.permissions)
             case .enqueue(let queue, _): try authorizer.require(RequiredPermission(.write, .queues, queue))
             case .acknowledge(let queue, _):
                 try authorizer.require(RequiredPermission(.acquire, .queues, queue))

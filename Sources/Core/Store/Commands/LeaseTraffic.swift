@@ -13,6 +13,7 @@ package enum LeaseTraffic {
         HeartbeatPart.code, CompletePart.code, FailPart.code, ReleasePart.code,
         SyncGroup.code, LeaveGroup.code, ReleaseMembership.code, RemoveWorker.code, RemoveParticipant.code,
         UpdateCheck.code, DeregisterInstance.code, RenewWaiters.code, SyncMembership.code, RevokeWorker.code,
+        AcknowledgeInbox.code, ReturnMessages.code,
     ]
 
     /// Whether an operation only keeps or releases something that its client holds.

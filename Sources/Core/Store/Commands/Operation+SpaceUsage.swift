@@ -32,6 +32,7 @@ extension Transaction {
             case .put, .increment, .enqueue, .leasedPut: true
             case .delete, .deleteRange, .get, .list, .acknowledge: false
             case .topic(let step): step.storedBytes > 0
+            case .participant(let step): step.storedBytes > 0
             case .transaction(let nested): nested.consumesSpace
             }
         }

@@ -8,7 +8,7 @@ import Primitives
 //                kind (6 lease of a key, 7 lease, 8 held), comparison (0 expected, 1 negated),
 //                key and id, id (sized), or fence
 //   step:        kind (1 put, 2 delete, 3 delete range, 4 increment, 5 get, 6 list, 7 transaction,
-//                8 enqueue, 9 acknowledge, 10 put with a lease, 11 topic), fields
+//                8 enqueue, 9 acknowledge, 10 put with a lease, 11 topic, 12 participant), fields
 
 /// The steps, conditions and nesting depth still allowed while a transaction is decoded.
 private struct Budget {
@@ -35,7 +35,7 @@ extension Transaction {
             case .transaction(let nested): if !nested.fits(&budget) { return false }
             case .list(_, let limit): if limit < 1 || limit > Transaction.maxListCount { return false }
             case .leasedPut(let key, _, _, _): if key.count > Limits.leasedKeyBytes { return false }
-            case .put, .delete, .deleteRange, .increment, .get, .enqueue, .acknowledge, .topic: break
+            case .put, .delete, .deleteRange, .increment, .get, .enqueue, .acknowledge, .topic, .participant: break
             }
         }
         budget.depth += 1
@@ -53,6 +53,7 @@ extension Transaction {
             case .transaction(let nested): sum + nested.payloadSize
             case .enqueue(_, let message): sum + message.body.count + 64
             case .topic(let step): sum + step.payloadSize
+            case .participant(let step): sum + step.payloadSize
             case .delete, .deleteRange, .increment, .get, .list, .acknowledge: sum + 64
             }
         }
@@ -150,6 +151,11 @@ extension Transaction {
             let step: TopicStep = try rest.next()
             try rest.expectEnd()
             return .topic(step)
+        case 12:
+            var rest = unsafe ByteReader([UInt8](try reader.sized(upTo: Limits.valueBytes)))
+            let step: ParticipantStep = try rest.next()
+            try rest.expectEnd()
+            return .participant(step)
         default: throw .malformed
         }
     }
@@ -200,6 +206,11 @@ extension Transaction.Step {
             var rest = ByteWriter(capacity: step.payloadSize)
             step.encode(into: &rest)
             writer.byte(11)
+            writer.sized(rest.bytes)
+        case .participant(let step):
+            var rest = ByteWriter(capacity: step.payloadSize)
+            step.encode(into: &rest)
+            writer.byte(12)
             writer.sized(rest.bytes)
         case .leasedPut(let key, let value, let returnPrevious, let lease):
             writer.byte(10)

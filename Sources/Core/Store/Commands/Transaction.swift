@@ -87,6 +87,8 @@ public struct Transaction: Sendable, Equatable {
         case acknowledge(queue: String, Receipt)
         /// Publishes a message, or acknowledges those of a subscriber.
         case topic(TopicStep)
+        /// Takes a participant's step. It has an effect only as the last operation.
+        case participant(ParticipantStep)
         /// Writes a value and attaches its key to a lease. The key is limited to ``Limits/leasedKeyBytes``
         /// bytes.
         case leasedPut(key: [UInt8], value: [UInt8], returnPrevious: Bool, lease: LeaseChoice)
@@ -98,7 +100,7 @@ public struct Transaction: Sendable, Equatable {
                 .leasedPut(let key, _, _, _):
                 .only(key)
             case .deleteRange(let range): range
-            case .get, .list, .transaction, .enqueue, .acknowledge, .topic: nil
+            case .get, .list, .transaction, .enqueue, .acknowledge, .topic, .participant: nil
             }
         }
     }
@@ -119,7 +121,9 @@ public struct Transaction: Sendable, Equatable {
         (then + (otherwise ?? [])).allSatisfy { step in
             switch step {
             case .get, .list: true
-            case .put, .delete, .deleteRange, .increment, .enqueue, .acknowledge, .topic, .leasedPut: false
+            case .put, .delete, .deleteRange, .increment, .enqueue, .acknowledge, .topic, .leasedPut,
+                .participant:
+                false
             case .transaction(let nested): nested.isReadOnly
             }
         }
@@ -240,6 +244,8 @@ public enum StepRejection: Sendable, Equatable {
     case queue(QueueRejection)
     /// An operation on a topic was rejected.
     case topic(TopicRejection)
+    /// A participant's step was rejected.
+    case inbox(InboxRejection)
     /// The store has no space for more messages or leases.
     case full
     /// There is no lease with this id.

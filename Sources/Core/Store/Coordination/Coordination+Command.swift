@@ -4,8 +4,8 @@ public import Primitives
 // command family, and the family's own encoding follows.
 //
 // Families: 1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 and 9 announcements, 8 tasks,
-// 10 locks, 11 participants, 12 groups, 13 jobs, 17 topics, 49 conditions, 50 history retention,
-// 51 format level, 52 members, 53 users.
+// 10 locks, 11 participants, 12 groups, 13 jobs, 17 topics, 18 inboxes, 49 conditions,
+// 50 history retention, 51 format level, 52 members, 53 users.
 
 /// A command on state other than keys and values. Indirect, so that it does not increase the size of every
 /// put.
@@ -145,6 +145,8 @@ public enum CoordinationRejection: Sendable, Equatable {
     case queue(QueueRejection)
     /// A command on a topic was rejected.
     case topic(TopicRejection)
+    /// A command on an inbox was rejected.
+    case inbox(InboxRejection)
     /// A barrier command was rejected.
     case barrier(BarrierRejection)
     /// A lock, election or semaphore command was rejected.
@@ -180,7 +182,7 @@ extension Keyspace {
             case .act(let action): apply(action.value, for: id)
             case .history(let command): apply(command)
             case .agree(let level): agree(on: level)
-            case .announce(let announcement): announce(announcement, id: id)
+            case .announce(let announcement): broadcast(announcement, id: id)
             case .conditional(let condition, let command): apply(command, if: condition, id: id, term: term)
             }
         grantLocks()
@@ -229,8 +231,8 @@ extension Keyspace {
                 case .task(let timer): fire(timer)
                 case .schedules: fireSchedules()
                 case .job(let timer): fire(timer)
-                case .message(let number, let inbox):
-                    coordination.expireMessage(number, in: inbox, at: lastTime)
+                case .inbox(let timer): coordination.fire(timer)
+                case .message(let offset, let inbox): expireMessage(at: offset, in: inbox)
                 case .revocation(let member): evictGroupMember(member)
                 }
             }

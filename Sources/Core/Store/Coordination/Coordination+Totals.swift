@@ -34,7 +34,7 @@ extension Coordination {
             (
                 "logged_messages",
                 "Messages stored in replicated inboxes and not yet consumed by their recipient.",
-                .loggedMessage
+                rules.hasInboxes ? .inboxMessage : .loggedMessage
             ),
         ]
         return kinds.map { Total(name: $0.name, help: $0.words, count: count(RowKey($0.kind))) }

@@ -14,7 +14,9 @@ extension Outcome {
     }
 
     /// Whether the request had no effect yet and may be retried with the same idempotency key.
-    var isProvisional: Bool { isEmptyReceive || isMissingQueue || isOverQuota || isDelayedKey }
+    var isProvisional: Bool {
+        isEmptyReceive || isMissingQueue || isOverQuota || isDelayedKey || isRejectedByInbox
+    }
 
     private var isDelayedKey: Bool {
         if case .rejected(.coordination(.lock(.delayedKey))) = self { true } else { false }

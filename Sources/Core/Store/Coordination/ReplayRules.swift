@@ -71,6 +71,8 @@ package struct ReplayRules: Sendable {
     // MARK: Messages
 
     var hasTopics: Bool { level >= 6 }
+    /// Inboxes, participants' states and atomic broadcasts are sequences.
+    var hasInboxes: Bool { level >= 6 }
 
     // MARK: Services
 
@@ -116,6 +118,7 @@ extension Keyspace {
         if !old.sparesLeasedData, rules.sparesLeasedData { recordExistingLockKeys() }
         if !old.expiresWaiters, rules.expiresWaiters { startWaiterLeases() }
         if !old.seedsTokens, rules.seedsTokens { coordination.seedTokens(at: lastTime) }
+        if !old.hasInboxes, rules.hasInboxes { coordination.convertLevel5Inboxes() }
         if !old.forgetsRemovedNames, rules.forgetsRemovedNames { forgetRemovedNames() }
         if !old.tracksSubjects, rules.tracksSubjects { indexSubjects() }
         // Namespaces then update their copies, and drop the users of others.

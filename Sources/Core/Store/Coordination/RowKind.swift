@@ -161,7 +161,7 @@ public enum RowKind: UInt8, Sendable {
 
     /// A participant (a registered client process), keyed by name.
     case participant = 80
-    /// A message in a replicated inbox, keyed by inbox name and message number.
+    /// A message in an inbox, keyed by inbox name and message number. This and the next kind end at level 6.
     case loggedMessage = 81
     /// The message count and size of a replicated inbox, keyed by inbox name.
     case loggedInbox = 82
@@ -174,6 +174,25 @@ public enum RowKind: UInt8, Sendable {
     case cursor = 85
     /// The reply to a message, keyed like it.
     case reply = 86
+
+    /// An inbox, keyed by name. This and the next eight kinds exist from level 6.
+    case inbox = 240
+    /// A message of an inbox, keyed like that of any sequence.
+    case inboxMessage = 241
+    /// A state of a participant, keyed alike.
+    case participantState = 242
+    /// The timer of a message that is on its way to a reader, keyed by inbox name and offset.
+    case heldMessage = 243
+    /// The sequence of atomic broadcasts; a single row.
+    case broadcasts = 244
+    /// An atomic broadcast, keyed like a message of any sequence.
+    case broadcastMessage = 245
+    /// A node's position in the atomic broadcasts, keyed by its name.
+    case broadcastCursor = 246
+    /// A broadcast beyond that position that the node has acknowledged, keyed by its name and the offset.
+    case acknowledgedBroadcast = 247
+    /// The timestamps of the last message or state; a single row.
+    case messageClock = 248
 
     /// A group whose members share partitions, keyed by name.
     case group = 90

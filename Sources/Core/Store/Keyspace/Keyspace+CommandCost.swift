@@ -54,7 +54,8 @@ extension Keyspace {
             case .deleteRange(let range): count += countKeys(range)
             case .transaction(let nested): count += countKeys(nested, upTo: limit)
             case .list(let range, let limit): count += min(limit, countKeys(in: range, upTo: limit))
-            case .put, .delete, .increment, .get, .enqueue, .acknowledge, .topic, .leasedPut: break
+            case .put, .delete, .increment, .get, .enqueue, .acknowledge, .topic, .leasedPut, .participant:
+                break
             }
         }
         return count

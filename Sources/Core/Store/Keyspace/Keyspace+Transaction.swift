@@ -59,7 +59,9 @@ extension Keyspace {
             do { try checkLockDelay(ofConditionalPut: key, lease: lease) } catch { return .rejected(error) }
         }
         if hasStorageLimits, let rejection = quotaRejection(of: choice.steps) { return .rejected(rejection) }
-        if let (index, rejection) = queueRejection(of: choice.steps) ?? topicRejection(of: choice.steps) {
+        if let (index, rejection) = queueRejection(of: choice.steps) ?? topicRejection(of: choice.steps)
+            ?? participantRejection(of: choice.steps)
+        {
             return .rejected(.transaction(.step(at: choice.paths[index], rejection)))
         }
         var results = [TransactionOutcome.Result?](repeating: nil, count: choice.steps.count)
@@ -199,7 +201,7 @@ extension Keyspace {
                 guard case .success(let page) = scratch.range(range, limit: limit) else { return false }
                 remaining -= page.rows.reduce(0) { $0 + $1.key.count + $1.valueCount }
                 if remaining >= 0 { results[index] = .items(page.items, more: page.more) }
-            case .enqueue, .acknowledge, .topic: break
+            case .enqueue, .acknowledge, .topic, .participant: break
             default:
                 if needsCopy { _ = scratch.apply(steps[index], base: revision, &isChanged) }
             }
@@ -230,11 +232,12 @@ extension Keyspace {
         }
     }
 
-    /// Executes the steps that change keys, queues or topics.
+    /// Executes the steps that change keys, queues, topics or inboxes.
     mutating func write(_ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]) {
         writeKeys(steps) { results[$0] = .wrote($1) }
         applyQueueSteps(steps, into: &results)
         applyTopicSteps(steps, into: &results)
+        applyParticipantStep(steps, into: &results)
         // A deletion that matched no key must report the same revision as the transaction's other writes.
         for index in steps.indices {
             guard case .wrote(.deleted(0, _, _)) = results[index] else { continue }
@@ -275,7 +278,7 @@ extension Keyspace {
                         PutView(key: key, value: value), under: id, returnPrevious: returnPrevious)
                 }
             }
-        case .get, .list, .transaction, .enqueue, .acknowledge, .topic:
+        case .get, .list, .transaction, .enqueue, .acknowledge, .topic, .participant:
             preconditionFailure("expected a transaction step that writes keys, but got \(step)")
         }
         if revision > base { isChanged = true }

@@ -168,7 +168,7 @@ enum ActionTable {
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
         TopicActions.all, ServiceActions.all, [GrantGrace.self, RenewWaiters.self, SuspendWaiter.self],
-        NamespaceActions.all,
+        NamespaceActions.all, InboxActions.all,
         IdentityActions.all,
         [AccessTransaction.self],
         RevocationActions.all,

@@ -74,7 +74,9 @@ struct RowFootprint: Sendable, Equatable {
             .inFlightMessage:
             return .queues
         case .topic, .sequenceMessage, .cursor, .reply: return .topics
-        case .loggedMessage, .loggedInbox: return .loggedMessages
+        case .loggedMessage, .loggedInbox, .inbox, .inboxMessage, .participantState, .heldMessage,
+            .broadcasts, .broadcastMessage, .broadcastCursor, .acknowledgedBroadcast:
+            return .loggedMessages
         case .service, .serviceInstance, .serviceTag, .instanceByID, .instanceByCheck, .instanceByNode:
             return .services
         case .user, .role, .token, .revokedLogins, .tokenLifetime, .rateLimits: return .access

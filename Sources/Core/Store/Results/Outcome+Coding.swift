@@ -217,6 +217,7 @@ extension StepRejection: BinaryCodable {
         case .overflow: writer.byte(1)
         case .queue(let rejection): writer.tagged(2, rejection)
         case .topic(let rejection): writer.tagged(17, rejection)
+        case .inbox(let rejection): writer.tagged(18, rejection)
         case .full: writer.byte(3)
         case .leaseNotFound(let id): writer.tagged(4, id)
         case .lockedBySession: writer.byte(190)
@@ -229,6 +230,7 @@ extension StepRejection: BinaryCodable {
         case 1: self = .overflow
         case 2: self = .queue(try QueueRejection(reading: &reader))
         case 17: self = .topic(try reader.next())
+        case 18: self = .inbox(try reader.next())
         case 3: self = .full
         case 4: self = .leaseNotFound(try reader.string())
         case 190: self = .lockedBySession
@@ -303,6 +305,7 @@ extension CoordinationRejection: BinaryCodable {
         case .outcomeEvicted: writer.byte(115)
         case .queue(let rejection): writer.tagged(15, rejection)
         case .topic(let rejection): writer.tagged(17, rejection)
+        case .inbox(let rejection): writer.tagged(18, rejection)
         case .barrier(let rejection): writer.tagged(16, rejection)
         case .lock(let rejection): writer.tagged(10, rejection)
         case .task(let rejection): writer.tagged(8, rejection)
@@ -326,6 +329,7 @@ extension CoordinationRejection: BinaryCodable {
         case 115: self = .outcomeEvicted
         case 15: self = .queue(try QueueRejection(reading: &reader))
         case 17: self = .topic(try reader.next())
+        case 18: self = .inbox(try reader.next())
         case 16: self = .barrier(try BarrierRejection(reading: &reader))
         case 10: self = .lock(try LockRejection(reading: &reader))
         case 8: self = .task(try TaskRejection(reading: &reader))

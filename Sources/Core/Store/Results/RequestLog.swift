@@ -216,6 +216,7 @@ extension CoordinationRejection {
         case .full: .full
         case .queue(let rejection): rejection.status
         case .topic(let rejection): rejection.status
+        case .inbox(let rejection): rejection.status
         case .barrier(let rejection): rejection.status
         case .service(let rejection): rejection.status
         case .task(let rejection): rejection.status

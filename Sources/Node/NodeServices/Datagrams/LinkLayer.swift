@@ -16,10 +16,10 @@ package final class LinkLayer {
         case fragment = 2
         /// A receipt for messages that were consumed from an inbox.
         case receipt = 3
-        /// A fragment of a global snapshot message.
-        case globalSnapshot = 4
         /// An empty message, which only connects the link.
         case greeting = 5
+        /// Reports messages that the link has abandoned. Kind 4 is used by level 5.
+        case gap = 6
     }
 
     /// The final outcome of a link message.
@@ -29,15 +29,13 @@ package final class LinkLayer {
 
     /// An event for the users of the links.
     package enum Event {
-        /// A reassembled message from a peer. It may be a duplicate, unless its delivery guarantee excludes
+        /// A broadcast or a reassembled message from a peer. It may be a duplicate, unless its delivery guarantee excludes
         /// that.
         case message([UInt8], from: NodeID, mayRepeat: Bool)
         /// The IDs of this node's messages that were consumed from a peer's inbox.
         case receipt(ArraySlice<UInt8>, from: NodeID)
-        /// A peer's global snapshot message.
-        case globalSnapshot([UInt8], from: NodeID)
-        /// A peer has responded for the first time, or for the first time since it restarted.
-        case process(UInt64, of: NodeID)
+        /// Messages for an inbox of this node were abandoned.
+        case gap(LinkGap)
         /// A fragment was retransmitted; `attempts` is the total so far.
         case retransmitted(UInt64, attempts: Int, to: NodeID)
         /// A fragment reached its final outcome. The number is the one that ``send(_:to:on:expires:at:)``
@@ -53,16 +51,8 @@ package final class LinkLayer {
         didSet { cachedLinkDeadline = nil }
     }
     private var cachedLinkDeadline: Instant?
-    /// This node's state for global snapshots.
-    package var snapshots: GlobalSnapshots
-    /// Snapshots for which the node must record its state before it does anything else.
-    package var unrecorded: [GlobalSnapshotID] = []
-    /// Whether a snapshot that this node started has completed and has not been reported yet.
-    package var hasCompletedSnapshot = false
     /// The state of the broadcast protocols.
     package private(set) var broadcast: Broadcast
-    /// Broadcast messages waiting for local delivery.
-    private(set) var deliveredBroadcasts: [BroadcastMessage] = []
     /// Pending events for the users of the links.
     private(set) var events: [Event] = []
     /// The datagram payloads that are waiting to be sent, each with its destination.
@@ -77,13 +67,11 @@ package final class LinkLayer {
     private var peers: [NodeID]
     private var reassemblers: [NodeID: Reassembler] = [:]
     private var lastMessageNumber: UInt64 = 0
-    /// Snapshot messages waiting to be sent, in order, with their expiry.
-    private var pendingSnapshotMessages: [NodeID: [(bytes: [UInt8], expires: Instant)]] = [:]
+    private var gaps: [NodeID: PendingGaps] = [:]
 
     /// `process` identifies this run of the node, and increases with each restart.
     init(localID: NodeID, peers: [NodeID], process: UInt64, at now: Instant) {
         broadcast = Broadcast(localID: localID, process: process, peers: peers)
-        snapshots = GlobalSnapshots(localID: localID, process: process, peers: peers)
         self.peers = peers
         for peer in peers { connect(to: peer, at: now) }
     }
@@ -94,11 +82,13 @@ package final class LinkLayer {
         post([], for: .greeting, to: peer, at: now)
     }
 
-    /// Sends an unfragmented message. If the peer has been down for so long that the link is full, the link
-    /// drops and counts the message.
-    private func post(_ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, at now: Instant) {
-        _ = try? links[peer]?.send(
+    /// Sends an unfragmented message. If the link is full or the message expires, `gap` is reported instead.
+    private func post(
+        _ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, orReport gap: LinkGap? = nil, at now: Instant
+    ) {
+        let number: UInt64? = try? links[peer]?.send(
             bytes, kind: kind.rawValue, on: .perfect, expires: now + Self.deliveryTimeout, at: now)
+        if let gap, links[peer] != nil { gaps[peer, default: PendingGaps()].add(gap, unlessDelivered: number) }
         peersToFlush.insert(peer)
     }
 
@@ -107,16 +97,18 @@ package final class LinkLayer {
         for peer in self.peers where !peers.contains(peer) {
             links[peer] = nil
             reassemblers[peer] = nil
-            pendingSnapshotMessages[peer] = nil
+            gaps[peer] = nil
         }
         for peer in peers where links[peer] == nil { connect(to: peer, at: now) }
         self.peers = peers
-        (broadcast.peers, snapshots.peers) = (peers, peers)
+        broadcast.peers = peers
     }
+
+    package func setVoters(_ voters: Set<NodeID>) { broadcast.voters = voters }
 
     /// When ``wake(at:)`` must be called next.
     var deadline: Instant {
-        min(linkDeadline, Self.deadline(&broadcast, &snapshots))
+        min(linkDeadline, Self.deadline(&broadcast))
     }
 
     /// Cached, so that an idle turn's cost does not grow with the cluster.
@@ -128,10 +120,7 @@ package final class LinkLayer {
     }
 
     /// The states are passed `inout`, because reading the properties or iterating would copy them.
-    private static func deadline(_ broadcast: inout Broadcast, _ snapshots: inout GlobalSnapshots) -> Instant
-    {
-        min(broadcast.deadline, snapshots.deadline)
-    }
+    private static func deadline(_ broadcast: inout Broadcast) -> Instant { broadcast.deadline }
 
     private static func deadline(_ links: inout [NodeID: Link]) -> Instant {
         func deadline(of link: inout Link) -> Instant { link.deadline }
@@ -158,7 +147,6 @@ package final class LinkLayer {
             peersToFlush.insert(peer)
             performEffects(from: peer, at: now)
         }
-        if snapshots.deadline <= now { snapshots.wake(at: now) }
         if broadcast.deadline <= now {
             broadcast.wake(at: now, into: &broadcastEffects)
             performBroadcastEffects(at: now)
@@ -181,44 +169,6 @@ package final class LinkLayer {
     package func send(
         _ bytes: [UInt8], to peer: NodeID, on guarantee: DeliveryGuarantee, expires: Instant, at now: Instant
     ) throws(LinkRejection) -> [UInt64] {
-        try send(bytes, for: .fragment, to: peer, on: guarantee, expires: expires, at: now)
-    }
-
-    /// Whether the link to a peer has capacity for all messages of these lengths.
-    package func hasCapacity(for lengths: [Int], to peer: NodeID) -> Bool {
-        guard let load = links[peer]?.load, let options = links[peer]?.options else { return false }
-        let parts = lengths.reduce(0) { $0 + Fragment.partCount($1) }
-        return load.messages + parts <= options.maxMessages
-            && load.bytes + lengths.reduce(parts * 16, +) <= options.maxBytes
-    }
-
-    /// Queues a global snapshot message for a peer. Messages are sent in order as the link has capacity.
-    func enqueueSnapshotMessage(_ bytes: [UInt8], to peer: NodeID, until expires: Instant) {
-        pendingSnapshotMessages[peer, default: []].append((bytes, expires))
-    }
-
-    private func sendSnapshotMessages(at now: Instant) {
-        for (peer, waiting) in pendingSnapshotMessages {
-            var count = 0
-            for (bytes, expires) in waiting {
-                do throws(LinkRejection) {
-                    _ = try send(bytes, for: .globalSnapshot, to: peer, on: .fifo, expires: expires, at: now)
-                } catch {
-                    // If the link is full, try again later. After any other error the message can never be
-                    // sent, so drop it.
-                    if error == .full { break }
-                }
-                count += 1
-            }
-            pendingSnapshotMessages[peer] = count == waiting.count ? nil : Array(waiting[count...])
-        }
-    }
-
-    private func send(
-        _ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, on guarantee: DeliveryGuarantee,
-        expires: Instant,
-        at now: Instant
-    ) throws(LinkRejection) -> [UInt64] {
         guard let load = links[peer]?.load, let options = links[peer]?.options else { throw .full }
         lastMessageNumber += 1
         let parts = Fragment.parts(of: bytes, number: lastMessageNumber)
@@ -231,10 +181,17 @@ package final class LinkLayer {
         var numbers: [UInt64] = []
         for part in parts {
             let number = try links[peer]?.send(
-                part, kind: kind.rawValue, on: guarantee, expires: expires, at: now)
+                part, kind: MessageKind.fragment.rawValue, on: guarantee, expires: expires, at: now)
             if let number { numbers.append(number) }
         }
         return numbers
+    }
+
+    /// Tells a peer of abandoned messages, as soon as its link has room.
+    package func report(_ gap: LinkGap, to peer: NodeID) {
+        guard links[peer] != nil else { return }
+        gaps[peer, default: PendingGaps()].add(gap, unlessDelivered: nil)
+        peersToFlush.insert(peer)
     }
 
     /// Stops retransmitting a message that was sent with the stubborn guarantee (repeat until stopped).
@@ -253,9 +210,11 @@ package final class LinkLayer {
 
     /// Builds the datagrams to send in this event loop iteration.
     func flush(at now: Instant) {
-        if !pendingSnapshotMessages.isEmpty { sendSnapshotMessages(at: now) }
         guard !peersToFlush.isEmpty else { return }
         for peer in peersToFlush {
+            for gap in gaps[peer]?.takeUnreported() ?? [] {
+                post(gap.encoded(), for: .gap, to: peer, orReport: gap, at: now)
+            }
             links[peer]?.flush(at: now, into: &effects)
             performEffects(from: peer, at: now)
         }
@@ -278,10 +237,6 @@ package final class LinkLayer {
         exchange(&payloads, with: [])
     }
 
-    package func takeDeliveredBroadcasts() -> [BroadcastMessage] {
-        exchange(&deliveredBroadcasts, with: [])
-    }
-
     package func takeConnected() -> [(peer: NodeID, cause: LinkCause, incarnation: UInt64)] {
         exchange(&connected, with: [])
     }
@@ -296,20 +251,17 @@ package final class LinkLayer {
                 if let parcel = reassemblers[peer, default: Reassembler()].receive(message.bytes) {
                     events.append(.message(parcel, from: peer, mayRepeat: !message.guarantee.isAcknowledged))
                 }
-            case .deliver(let message) where message.kind == MessageKind.globalSnapshot.rawValue:
-                if let parcel = reassemblers[peer, default: Reassembler()].receive(message.bytes) {
-                    events.append(.globalSnapshot(parcel, from: peer))
-                }
+            case .deliver(let message) where message.kind == MessageKind.gap.rawValue:
+                if let gap = LinkGap(message.bytes) { events.append(.gap(gap)) }
             case .deliver(let message) where message.kind == MessageKind.receipt.rawValue:
                 events.append(.receipt(message.bytes, from: peer))
             case .retransmitted(let number, let attempts):
                 events.append(.retransmitted(number, attempts: attempts, to: peer))
-            case .acknowledged(let number): events.append(.ended(number, .acknowledged, to: peer))
-            case .expired(let number, _): events.append(.ended(number, .expired, to: peer))
-            case .lost(let number): events.append(.ended(number, .lost, to: peer))
+            case .acknowledged(let number): end(number, .acknowledged, to: peer)
+            case .expired(let number, _): end(number, .expired, to: peer)
+            case .lost(let number): end(number, .lost, to: peer)
             case .connected(let cause, let incarnation):
                 connected.append((peer, cause, incarnation))
-                events.append(.process(incarnation, of: peer))
                 // Discard incomplete messages from the peer's previous process.
                 reassemblers[peer] = nil
             case .deliver: break
@@ -319,11 +271,19 @@ package final class LinkLayer {
         performBroadcastEffects(at: now)
     }
 
+    private func end(_ number: UInt64, _ outcome: Outcome, to peer: NodeID) {
+        gaps[peer]?.end(number, wasDelivered: outcome == .acknowledged)
+        events.append(.ended(number, outcome, to: peer))
+    }
+
     private func performBroadcastEffects(at now: Instant) {
         for effect in broadcastEffects {
             switch effect {
-            case .send(let peer, let bytes): post(bytes, for: .broadcast, to: peer, at: now)
-            case .deliver(let message): deliveredBroadcasts.append(message)
+            case .send(let peer, let bytes):
+                post(bytes, for: .broadcast, to: peer, orReport: LinkGap(count: 1), at: now)
+            case .deliver(let message):
+                events.append(.message(message.bytes, from: message.id.origin, mayRepeat: false))
+            case .missed(let count): events.append(.gap(LinkGap(count: count)))
             }
         }
         broadcastEffects.removeAll(keepingCapacity: true)

@@ -8,7 +8,10 @@ package import Store
 /// Only the node loop uses it.
 package final class Outbox {
     /// The maximum number of records.
-    static let maxRecords = 10_000
+    package static let maxRecords = 10_000
+
+    /// A logged message that is believed to be in its inbox.
+    package typealias LoggedMessage = (offset: UInt64, inbox: String, until: WallTime?)
 
     /// Identifies a message fragment in flight.
     private struct FragmentID: Hashable {
@@ -40,6 +43,10 @@ package final class Outbox {
     package var changed: Set<RequestID> = []
     package private(set) var counters: [MessageDelivery: [MessageRecord.State: UInt64]] = [:]
 
+    private let maxRecords: Int
+
+    package init(maxRecords: Int = Outbox.maxRecords) { self.maxRecords = maxRecords }
+
     package func record(_ id: RequestID) -> MessageRecord? { records[id] }
 
     /// Returns the record of the message sent with this idempotency key. Returns nil if no recipient accepted
@@ -58,7 +65,7 @@ package final class Outbox {
             keys[Key(user: record.user, key: idempotencyKey.key)] = record.id
         }
         order.append(record.id)
-        while records.count > Self.maxRecords, let oldest = order.next() {
+        while records.count > maxRecords, let oldest = order.next() {
             let removed = records.removeValue(forKey: oldest)
             let key = removed?.idempotencyKey.map { Key(user: removed?.user, key: $0.key) }
             if let key, keys[key] == oldest { keys[key] = nil }
@@ -83,10 +90,18 @@ package final class Outbox {
         records[id]?.recipients[index].attempts = max(known, attempts)
     }
 
-    /// Records a fragment's final outcome.
-    package func end(_ number: UInt64, _ outcome: LinkLayer.Outcome, to peer: NodeID, at wall: WallTime) {
+    /// Records a fragment's final outcome. Returns the gap that the recipient must be shown, if there is one.
+    @discardableResult package func end(
+        _ number: UInt64, _ outcome: LinkLayer.Outcome, to peer: NodeID, at wall: WallTime
+    ) -> LinkGap? {
         guard let (id, index) = inFlight.removeValue(forKey: FragmentID(peer: peer, number: number)) else {
-            return
+            return nil
+        }
+        var gap: LinkGap?
+        if outcome == .expired, let record = records[id], record.delivery == .reliable,
+            record.recipients[index].state == .sent
+        {
+            gap = LinkGap(inbox: record.recipients[index].inbox, channel: record.channel, count: 1)
         }
         switch outcome {
         case .acknowledged:
@@ -95,12 +110,13 @@ package final class Outbox {
         case .expired: transition(id, index, to: .expired, at: wall)
         case .lost: transition(id, index, to: .lost, at: wall)
         }
+        return gap
     }
 
     /// Records a peer's receipt for a message. Returns the numbers of the fragments that no longer need
     /// retransmitting.
     package func recordReceipt(
-        _ id: RequestID, _ outcome: Inboxes.Outcome, in inbox: String, of peer: NodeID, at wall: WallTime
+        _ id: RequestID, _ outcome: LinkInboxes.Outcome, in inbox: String, of peer: NodeID, at wall: WallTime
     ) -> [UInt64] {
         guard let record = records[id],
             let index = record.recipients.firstIndex(where: { $0.node == peer && $0.inbox == inbox })
@@ -140,15 +156,19 @@ package final class Outbox {
     /// Records that a message sent through the Raft log has left its inbox.
     package func end(logged number: UInt64, wasTaken: Bool, at wall: WallTime) {
         guard let (id, index) = logged.removeValue(forKey: number) else { return }
-        transition(id, index, to: wasTaken ? .acked : .expired, at: wall)
+        let dropped: MessageRecord.State = records[id]?.until == nil ? .lost : .expired
+        transition(id, index, to: wasTaken ? .acked : dropped, at: wall)
     }
 
-    /// The messages sent through the Raft log that are believed to be still in an inbox, each with its
-    /// number, inbox and expiry.
-    package var expectedLogged: [(number: UInt64, inbox: String, until: WallTime)] {
-        logged.compactMap { number, at in
-            records[at.id].map { (number, $0.recipients[at.place].inbox, $0.until) }
-        }
+    package var expectedLogged: [LoggedMessage] { logged.keys.sorted().compactMap(expected) }
+
+    package func expectedLogged(of id: RequestID) -> [LoggedMessage] {
+        loggedNumbers[id, default: []].compactMap(expected)
+    }
+
+    private func expected(_ offset: UInt64) -> LoggedMessage? {
+        guard let (id, index) = logged[offset], let record = records[id] else { return nil }
+        return (offset, record.recipients[index].inbox, record.until)
     }
 
     // MARK: Waiting

@@ -47,6 +47,8 @@ package final class ClockService: LoopComponent {
     func departure() -> HybridTime { logical.timestampForSend(at: wall) }
     package func observe(_ stamp: Stamp) throws(ClockError) { try logical.observe(stamp, at: wall) }
 
+    package func merge(_ stamp: Stamp) { try? observe(stamp) }
+
     /// Merges a peer's logical timestamps into this node's clocks, or records that the peer's clock is wrong.
     package func observe(_ stamp: Stamp, from peer: NodeID) {
         do throws(ClockError) {

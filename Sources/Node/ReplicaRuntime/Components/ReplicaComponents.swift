@@ -37,8 +37,7 @@ package struct ReplicaComponents {
             services: services, gate: services.gate, peers: cluster.peerRouter.route(_:on:),
             dispatch: dispatcher.dispatch)
         let resumer: RequestResumer = RequestResumer(
-            services: services, reads: replica.reads, coordination: replica.coordination,
-            leadership: replica.leadership, downloads: operations.downloads, queries: queries)
+            services: services, replica: replica, downloads: operations.downloads, queries: queries)
         inputRouter = InputRouter(
             services: services, replica: replica, operations: operations, snapshots: cluster.snapshots,
             peerRouter: cluster.peerRouter, queries: queries)
@@ -73,7 +72,7 @@ package struct ReplicaComponents {
             services.explainer, replica.deferred, drain, services.clocks,
             replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
             replica.watches, replica.streamer, replica.reaper, replica.waiterRenewer,
-            replica.heartbeats, replica.health,
+            replica.heartbeats, replica.health, replica.messages, replica.inboxes.renewer,
             // These come after the component that releases a disconnected client's lease, because that
             // release still needs the caller's permissions.
             services.tracer, services.permissions, cluster.peerConnections,

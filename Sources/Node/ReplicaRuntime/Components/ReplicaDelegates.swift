@@ -11,7 +11,6 @@ package protocol RequestDelegate: AnyObject {
     /// Returns false to leave the query to the replica.
     func attempt(_ plan: LocalPlan, on handle: RequestHandle) -> Bool
     func resume(_ request: PendingRequest, failure: ProblemCode?)
-    func resume(_ waiter: Waiter, isOver: Bool)
 }
 
 /// Follows the parts of the replicated state that the replica does not act on.
@@ -20,8 +19,6 @@ package protocol StateDelegate: AnyObject {
     func rowChanged(_ row: RowKey)
     /// A snapshot has replaced the state, so changes were missed.
     func stateReplaced()
-    /// Completes the removal of inbox messages from the replicated state.
-    func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, failure: ProblemCode?)
 }
 
 /// Adds routes under `/peer/`. Both methods return whether they have handled their argument.
@@ -34,5 +31,6 @@ package protocol PeerDelegate: AnyObject {
 package final class ReplicaDelegates {
     package unowned var requests: (any RequestDelegate)?
     package unowned var state: (any StateDelegate)?
+    package unowned var links: (any LinkInboxDelegate)?
     package unowned var peers: (any PeerDelegate)?
 }

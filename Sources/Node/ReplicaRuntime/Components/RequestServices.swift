@@ -21,6 +21,8 @@ package struct RequestServices {
     package let waiters = Waiters()
     /// The open streams other than key watches: events, transitions, audit records, inboxes and locks.
     package let streams = Streams()
+    /// The delivery records of the messages that were sent through this replica.
+    package let outbox: Outbox
     package let metrics = NodeMetrics()
     /// Observations for `parley doctor`.
     package let doctor = Doctor()
@@ -46,8 +48,7 @@ package struct RequestServices {
     package var gate: ConnectionAdmission { shared.gate }
     // Only for the root replica.
     package var datagrams: DatagramTransport { shared.mainLoop.datagrams }
-    package var inboxes: Inboxes { shared.mainLoop.inboxes }
-    package var outbox: Outbox { shared.mainLoop.outbox }
+    package var inboxes: LinkInboxes { shared.mainLoop.inboxes }
     package var auditTrail: AuditTrail { shared.mainLoop.auditTrail }
 
     /// The threads that write the replica's log, and its small durable files.
@@ -68,6 +69,8 @@ package struct RequestServices {
         environment = core.environment
         self.core = core
         self.shared = shared
+        let root: Outbox? = environment.policy.isMovable ? nil : shared.main?.outbox
+        outbox = root ?? Outbox(maxRecords: Outbox.maxRecords / 10)
         peerChannel = resources.peerChannel
         queues = resources.queues
         records = resources.records ?? ReplicaRecords(reading: core.environment.configuration)

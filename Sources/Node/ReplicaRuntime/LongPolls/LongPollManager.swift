@@ -12,9 +12,7 @@ package final class LongPollManager: LoopComponent {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let waiters: Waiters
-    /// Nil on other event loops than the root replica's, which alone sends messages.
-    private let outbox: Outbox?
-    private let datagrams: DatagramTransport?
+    private let outbox: Outbox
     private let tracer: RequestTracer
     private let responder: Responder
     private let submitter: CommandSubmitter
@@ -33,8 +31,7 @@ package final class LongPollManager: LoopComponent {
         core = services.core
         transport = services.transport
         waiters = services.waiters
-        outbox = services.shared.main?.outbox
-        datagrams = services.shared.main?.datagrams
+        outbox = services.outbox
         tracer = services.tracer
         responder = services.responder
         submitter = services.submitter
@@ -90,8 +87,7 @@ package final class LongPollManager: LoopComponent {
     /// Cleans up after a request that stopped waiting before it completed.
     func cancel(_ waiter: Waiter) {
         switch waiter.cause {
-        case .snapshot(_, let id?): datagrams?.links.endSnapshot(id, at: now)
-        case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox?.endAwaiting(id)
+        case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox.endAwaiting(id)
         // Give up the request's queue position, unless it has an idempotency key with which the client can
         // retry and keep that position.
         case .completion(let request, let plan, _) where plan.idempotencyKey == nil:
@@ -124,6 +120,7 @@ package final class LongPollManager: LoopComponent {
         switch waiter.cause {
         case .change(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
         case .retry(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
+        case .message(let plan, _): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
         case .reply: onDue(waiter, true)
         case .completion(let request, let plan, _):
             // The outcome is unknown, because the majority may have granted the request meanwhile.
@@ -136,7 +133,7 @@ package final class LongPollManager: LoopComponent {
 
     /// Responds once the message's outcome is known or the client's wait has timed out.
     package func awaitDelivery(of id: RequestID, _ plan: MessagePlan, on handle: RequestHandle) {
-        outbox?.await(id)
+        outbox.await(id)
         park(handle, .delivery(plan, id), until: now + (plan.wait ?? .zero), plan.traits)
         waiters.wake(.delivery(id))
     }

@@ -58,8 +58,8 @@ final class StaleClientReaper: LoopComponent {
             watches.remove(handle)
             endStream(handle, format, outage)
         }
-        // Event and inbox streams work without a quorum, so they are ended only if this node is removed or
-        // out of service.
+        // Events and messages from links need no quorum, so their streams are ended only if this node is
+        // removed or out of service.
         let kinds: [StreamTopic.Kind] =
             [.lock, .service, .topic] + (staleness.permanentOutage == nil ? [] : [.events, .inbox])
         for (handle, format) in streams.all(of: kinds) {
@@ -87,7 +87,8 @@ extension Waiter.Cause {
     fileprivate var needsCurrentState: Bool {
         switch self {
         case .change, .retry, .completion, .reply: true
-        case .revision, .transition, .message, .snapshot, .delivery, .backup, .transfer: false
+        case .message(_, let needsQuorum): needsQuorum
+        case .revision, .transition, .delivery, .backup, .transfer: false
         }
     }
 

@@ -37,6 +37,8 @@ package struct StreamChunk {
     var count: Int
     /// Whether more data is already available.
     var hasMore: Bool
+    /// Whether more data is on its way, which will wake the stream.
+    var isPending: Bool = false
     /// Whether this chunk ends the stream.
     var isLast: Bool
 
@@ -144,6 +146,8 @@ package final class Streams {
         if !byTopic.isEmpty, byTopic[topic] != nil { wokenTopics.insert(topic) }
     }
 
+    func has(_ topic: StreamTopic) -> Bool { byTopic[topic] != nil }
+
     /// Wakes all streams.
     func wakeAll() { wokenTopics.formUnion(byTopic.keys) }
 
@@ -175,7 +179,7 @@ package final class Streams {
             source: stream.source, format: stream.format, lines: chunk.lines,
             isOver: chunk.isLast || stream.remaining <= 0)
         // Send the backlog before ending a stream at its deadline.
-        let hasTime = chunk.hasMore && now < stream.until + Self.drainTimeout
+        let hasTime = (chunk.hasMore || chunk.isPending) && now < stream.until + Self.drainTimeout
         if !step.isOver, isStopping || stream.until <= now && !hasTime {
             step.isOver = true
             step.trailer = stream.source.trailer(isStopping: isStopping)
@@ -189,10 +193,11 @@ package final class Streams {
         }
         if !step.lines.isEmpty { stream.lastWrite = now }
         streams[handle] = stream
+        let end = chunk.isPending ? max(stream.until, now + Self.retryDelay) : stream.until
         schedule(
             handle,
             at: chunk.hasMore
-                ? now + .milliseconds(1) : min(stream.until, stream.lastWrite + Self.heartbeatInterval))
+                ? now + .milliseconds(1) : min(end, stream.lastWrite + Self.heartbeatInterval))
         return step.lines.isEmpty ? nil : step
     }
 

@@ -1,7 +1,6 @@
 // Requests whose responses wait for an event, such as a key change, a message, a new leader or a released
 // lock. Each ends by its deadline at the latest.
 package import API
-package import Links
 package import NodeServices
 package import Primitives
 package import Store
@@ -17,10 +16,8 @@ package struct Waiter {
         case revision(Revision, ReadPlan)
         /// A role transition after the last known one.
         case transition(LocalPlan, known: UInt64)
-        /// A message in an inbox.
-        case message(LocalPlan)
-        /// The completion of a global snapshot. The ID is nil until the snapshot has started.
-        case snapshot(LocalPlan, GlobalSnapshotID?)
+        /// A message in an inbox. One from a link can arrive without a quorum.
+        case message(LocalPlan, needsQuorum: Bool)
         /// The delivery outcome of a message that this node sent.
         case delivery(MessagePlan, RequestID)
         /// A backup that includes this log entry.
@@ -92,7 +89,7 @@ package final class Waiters {
     /// would otherwise check every waiter once per task.
     private var ineligible: (index: LogIndex, lastID: UInt64, rows: Set<RowKey>) = (.zero, 0, [])
 
-    /// Set to recheck the requests that wait for a global snapshot, a backup or a leadership transfer.
+    /// Set to recheck the requests that wait for a backup or a leadership transfer.
     package var needsRecheck = false
     var isEmpty: Bool { byID.isEmpty }
     var isFull: Bool { byID.count >= Self.limit }
@@ -159,7 +156,7 @@ package final class Waiters {
             case .range(let query): return [.range(query.range)]
             default: return [plan.awaitedRow.map { .polled($0) } ?? .recheck]
             }
-        case .message(let plan):
+        case .message(let plan, _):
             guard case .inbox(let query) = plan.view else { return [.recheck] }
             return [.inbox(query.participant)]
         case .retry(let plan): return plan.awaitedRows.map { .row($0) }
@@ -168,7 +165,7 @@ package final class Waiters {
         case .revision: return [.revision]
         case .transition: return [.transition]
         case .delivery(_, let id): return [.delivery(id)]
-        case .snapshot, .backup, .transfer: return [.recheck]
+        case .backup, .transfer: return [.recheck]
         }
     }
 

@@ -99,7 +99,7 @@ package final class CommandSubmitter: EnvironmentAccess {
     }
 
     /// Proposes an action on the node's own behalf.
-    func submitInternal(
+    package func submitInternal(
         _ action: any Action, deadline: Instant, then completion: @escaping (Result<Outcome, Problem>) -> Void
     ) {
         submit(

@@ -46,6 +46,8 @@ package final class HostedReplica: LoopComponent {
     let waiterRenewer: WaiterRenewer
     let coordination: CoordinationHandler
     let imports: ImportHandler
+    let inboxes: InboxHandler
+    let messages: MessageTracker
     package let writes: WriteHandler
     package let transitions: TransitionRecorder
     let leadership: LeadershipHandler
@@ -78,13 +80,15 @@ package final class HostedReplica: LoopComponent {
             services: services, staleness: staleness, longPolls: longPolls, holds: holds,
             renewer: waiterRenewer)
         imports = ImportHandler(services: services)
+        inboxes = InboxHandler(services: services, longPolls: longPolls, streamer: streamer)
+        messages = MessageTracker(services: services, longPolls: longPolls)
         heartbeats = HeartbeatHandler(core: services.core, permissions: services.permissions)
         health = HealthMonitor(
             core: services.core, submitter: services.submitter, metrics: services.metrics,
             doctor: services.doctor, mailbox: services.queues.mailbox, probes: services.shared.probes)
         writes = WriteHandler(
-            services: services, longPolls: longPolls, deferred: deferred, coordination: coordination,
-            heartbeats: heartbeats)
+            services: services, deferred: deferred, coordination: coordination,
+            heartbeats: heartbeats, messages: messages)
         transitions = TransitionRecorder(services: services, streamer: streamer)
         leadership = LeadershipHandler(
             services: services, peerSender: network.peerSender, longPolls: longPolls, transitions: transitions
@@ -135,7 +139,8 @@ package final class HostedReplica: LoopComponent {
         case .transition(let transition):
             leadership.recordTransition(transition)
             health.restart(isInDoubt: transition.reason == .quorumLost)
-        case .deliver, .messageEnded, .announced: delegates.state?.perform(replicaEffect)
+        case .messageEnded(let offset, let wasTaken): messages.messageEnded(at: offset, wasTaken: wasTaken)
+        case .deliver, .announced: delegates.state?.perform(replicaEffect)
         case .traced: delegate.perform(effect)
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Handled inside `Node`.
         }
@@ -147,14 +152,8 @@ package final class HostedReplica: LoopComponent {
         case .write(let handle, let plan): writes.finish(plan, id, outcome, on: handle)
         case .importing(let importing): imports.advance(importing, after: .outcome(outcome))
         case .renewal(let handle, let start): holds.finishRenewal(of: handle, since: start, outcome)
-        case .removingMessages(let removal):
-            guard case .coordinated(.participant(.consumed(let count))) = outcome else {
-                delegates.state?.finishRemoval(removal, count: 0, failure: .internal)
-                return
-            }
-            delegates.state?.finishRemoval(removal, count: count, failure: nil)
-        case .proposal(let completion): completion(.success(outcome))
-        case .read, .local, .message, .messages, .log, .largeBody, .continuation,
+        case .proposal(let completion), .inboxWrite(_, let completion): completion(.success(outcome))
+        case .read, .local, .message, .messages, .log, .largeBody, .continuation, .inboxRead,
             .hashing,
             .background, nil:
             break
@@ -176,10 +175,9 @@ package final class HostedReplica: LoopComponent {
         switch core.pending.remove(token) {
         case .write(let handle, let plan): writes.fail(plan, id, code, detail: detail, on: handle)
         case .importing(let importing): imports.advance(importing, after: .failed(code))
-        case .removingMessages(let removal): delegates.state?.finishRemoval(removal, count: 0, failure: code)
-        case .proposal(let completion): completion(.failure(Problem(code, detail)))
+        case .proposal(let completion), .inboxWrite(_, let completion): completion(.failure(Problem(code, detail)))
         case .renewal(let handle, _): holds.retryRenewal(of: handle)
-        case .read, .local, .message, .messages, .log, .largeBody, .continuation, .hashing, .background, nil:
+        case .read, .local, .message, .messages, .log, .largeBody, .continuation, .inboxRead, .hashing, .background, nil:
             break
         }
     }
@@ -217,6 +215,7 @@ package final class HostedReplica: LoopComponent {
         if let instance = row.instanceKey { health.instanceChanged(instance) }
         coordination.rowChanged(row)
         waiters.wake(.polled(row))
+        inboxes.rowChanged(row)
         if row.isGroupMember { holds.groupMemberChanged(row) }
         delegates.state?.rowChanged(row)
         holds.rowChanged(row)
@@ -227,12 +226,15 @@ package final class HostedReplica: LoopComponent {
     private func stateReplaced() {
         streams.wakeAll()
         holds.stateReplaced()
+        messages.stateReplaced()
         health.restart()
         for row in waiters.rows { coordination.retryOldest(at: row) }
         delegates.state?.stateReplaced()
         waiters.wakeAll()
         coordination.stateReplaced()
     }
+
+    package func wakeReaders(of inbox: String) { inboxes.wake(inbox) }
 
     /// Whether a response or stream may be waiting for its client to read.
     package var hasOutput: Bool { !watches.isEmpty || streams.count > 0 || writes.hasDeferredResponses }

@@ -14,11 +14,8 @@ final class CoordinationHandler: EnvironmentAccess {
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
     private let waiters: Waiters
-    /// Nil on other event loops than the root replica's, which alone sends messages.
-    private let outbox: Outbox?
     private let tracer: RequestTracer
     private let responder: Responder
-    private let permissions: PermissionChecker
     private let submitter: CommandSubmitter
     private let explainer: WriteExplainer
     private let rateLimits: RequestAccounts
@@ -37,10 +34,8 @@ final class CoordinationHandler: EnvironmentAccess {
         transport = services.transport
         inFlight = services.inFlight
         waiters = services.waiters
-        outbox = services.shared.main?.outbox
         tracer = services.tracer
         responder = services.responder
-        permissions = services.permissions
         submitter = services.submitter
         explainer = services.explainer
         rateLimits = services.rateLimits
@@ -81,13 +76,6 @@ final class CoordinationHandler: EnvironmentAccess {
         }
         if parkForRetry(plan, outcome, on: handle) { return }
         if outcome.isWaiting { return wait(for: id, plan, on: handle) }
-        if let message = plan.message,
-            let (record, deliveries) = responder.api.record(
-                of: plan, id: id, outcome: outcome, at: wall)
-        {
-            outbox?.add(record, deliveries, by: permissions.owner(on: handle))
-            if message.wait != nil { return longPolls.awaitDelivery(of: id, message, on: handle) }
-        }
         switch grants.check(outcome, of: plan, on: handle, mayHaveEnded: mayHaveEnded) {
         case .current(let validity): respond(plan, id, outcome, validity, on: handle)
         case .unproven: renewAndRespond(plan, id, outcome, on: handle)

@@ -2,6 +2,7 @@ import API
 import Clocks
 import HTTP
 import NodeServices
+import Store
 
 /// Passes each admitted request to the handler of its plan.
 final class PlanDispatcher {
@@ -11,6 +12,8 @@ final class PlanDispatcher {
     private let reads: ReadHandler
     private let imports: ImportHandler
     private let writes: WriteHandler
+    private let inboxes: InboxHandler
+    private let messages: MessageTracker
     private let leadership: LeadershipHandler
     private let transitions: TransitionRecorder
     private let delegates: ReplicaDelegates
@@ -23,6 +26,7 @@ final class PlanDispatcher {
         reads = replica.reads
         imports = replica.imports
         writes = replica.writes
+        (inboxes, messages) = (replica.inboxes, replica.messages)
         leadership = replica.leadership
         transitions = replica.transitions
         delegates = services.delegates
@@ -36,20 +40,28 @@ final class PlanDispatcher {
         case .response(var response):
             responder.api.complete(&response, context: core.responseContext())
             responder.send(handle, response)
-        case .write(let plan) where !plan.needsSendContext: writes.write(plan, on: handle)
+        case .write(let plan) where plan.sending == nil: writes.write(plan, on: handle)
+        case .write(let plan): send(plan, on: handle)
+        case .messageRecord(let id, let traits): messages.serveRecord(id, traits, on: handle)
         case .importLines(let plan): imports.begin(plan, on: handle)
         case .read(let plan): reads.read(plan, on: handle)
-        case .local(let plan): queries.serve(plan, on: handle)
+        case .local(let plan): if !inboxes.serve(plan, on: handle) { queries.serve(plan, on: handle) }
         case .transfer(let plan): leadership.transfer(plan, on: handle)
         case .transitions(let plan): transitions.stream(plan, on: handle)
-        case .write, .message, .messages, .messageRecord, .events, .audit, .broadcast, .fault, .secret,
-            .restore, .join:
+        case .message, .messages, .events, .audit, .broadcast, .fault, .secret, .restore, .join:
             guard let delegate = delegates.requests else {
                 assertionFailure("RouteScope keeps these routes out of namespaces")
                 return responder.reject(handle, .noSuchRoute, responder.api.traits(of: request))
             }
             delegate.dispatch(plan, on: handle)
         }
+    }
+
+    private func send(_ plan: WritePlan, on handle: RequestHandle) {
+        if !core.keyspace.hasInboxes, let delegate = delegates.requests, let older = plan.overLinks {
+            return delegate.dispatch(older, on: handle)
+        }
+        if let stamped = messages.stamped(plan, on: handle) { writes.write(stamped, on: handle) }
     }
 
     /// Merges a request's hybrid timestamp into this node's clock. If the timestamp is invalid, rejects the

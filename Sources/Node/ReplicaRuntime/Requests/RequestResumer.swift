@@ -11,17 +11,17 @@ final class RequestResumer: EnvironmentAccess {
     private let downloads: BackupDownloads
     private let queries: ReplicaQueryHandler
     private let replies: ReplyWaits
+    private let inboxes: InboxHandler
+    private let messages: MessageTracker
 
     init(
-        services: RequestServices, reads: ReadHandler, coordination: CoordinationHandler,
-        leadership: LeadershipHandler, downloads: BackupDownloads, queries: ReplicaQueryHandler
+        services: RequestServices, replica: HostedReplica, downloads: BackupDownloads, queries: ReplicaQueryHandler
     ) {
         environment = services.environment
         delegates = services.delegates
         responder = services.responder
-        self.reads = reads
-        self.coordination = coordination
-        self.leadership = leadership
+        (reads, coordination, leadership) = (replica.reads, replica.coordination, replica.leadership)
+        (inboxes, messages) = (replica.inboxes, replica.messages)
         self.downloads = downloads
         self.queries = queries
         replies = ReplyWaits(services: services)
@@ -34,8 +34,8 @@ final class RequestResumer: EnvironmentAccess {
             if let failure { return responder.reject(handle, failure, plan.traits) }
             queries.attempt(plan, on: handle)
         case .message, .messages, .largeBody: delegates.requests?.resume(request, failure: failure)
-        case .continuation(let resume): resume(failure)
-        case .read, .write, .importing, .log, .renewal, .removingMessages, .proposal, .hashing,
+        case .continuation(let resume), .inboxRead(_, let resume): resume(failure)
+        case .read, .write, .importing, .log, .renewal, .inboxWrite, .proposal, .hashing,
             .background:
             break
         }
@@ -50,7 +50,8 @@ final class RequestResumer: EnvironmentAccess {
             queries.resume(waiter, plan: plan, after: known, isOver: isOver)
         case .backup(let query, let plan, let index):
             downloads.resume(query, plan, holding: index, waiter, isOver: isOver)
-        case .message, .snapshot, .delivery: delegates.requests?.resume(waiter, isOver: isOver)
+        case .message(let plan, _): inboxes.resume(waiter, plan: plan, isOver: isOver)
+        case .delivery(let plan, let id): messages.resume(waiter, plan: plan, id: id, isOver: isOver)
         case .transfer(let plan, let from, let term):
             leadership.resumeTransfer(plan, from: from, term: term, waiter, isOver: isOver)
         case .completion(let request, let plan, _): coordination.abort(waiter, request: request, plan: plan)

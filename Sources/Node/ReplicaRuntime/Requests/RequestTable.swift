@@ -25,8 +25,9 @@ package enum PendingRequest {
     indirect case log(RequestHandle, LocalPlan)
     /// The renewal of a lease that the node keeps alive for a connected client.
     case renewal(RequestHandle, since: Instant)
-    /// The removal of inbox messages from the replicated state.
-    indirect case removingMessages(MessageRemoval)
+    /// A read index and a command for the reader of an inbox.
+    indirect case inboxRead(RequestHandle, (ProblemCode?) -> Void)
+    indirect case inboxWrite(RequestHandle, (Result<Outcome, Problem>) -> Void)
     /// A large body that is still arriving from a client that may have no valid credentials.
     case largeBody(ConnectionID)
     /// A read index or a password check for admission, another API or another replica. The closure gets
@@ -37,21 +38,6 @@ package enum PendingRequest {
     case hashing((Result<Redacted, Problem>) -> Void)
     /// A command that no client waits for.
     case background
-
-    package struct MessageRemoval {
-        package var inbox: String
-        package var numbers: [UInt64]
-        /// The client that acknowledged the messages; nil if they were consumed on delivery.
-        package var client: (handle: RequestHandle, plan: LocalPlan)?
-
-        package init(
-            inbox: String, numbers: [UInt64], client: (handle: RequestHandle, plan: LocalPlan)? = nil
-        ) {
-            self.inbox = inbox
-            self.numbers = numbers
-            self.client = client
-        }
-    }
 
     /// The progress of an import. It is a class, so that the growing response is never copied.
     package final class ImportState {
@@ -78,12 +64,11 @@ package enum PendingRequest {
     /// write's permissions are checked when its command is applied.
     fileprivate var client: (handle: RequestHandle, isCheckedLater: Bool)? {
         switch self {
-        case .write(let handle, _):
+        case .write(let handle, _), .inboxWrite(let handle, _):
             (handle, true)
         case .importing(let importing): (importing.handle, true)
-        case .removingMessages(let removingMessages): removingMessages.client.map { ($0.handle, true) }
         case .read(let handle, _, _), .local(let handle, _), .message(let handle, _),
-            .messages(let handle, _, _), .log(let handle, _):
+            .messages(let handle, _, _), .log(let handle, _), .inboxRead(let handle, _):
             (handle, false)
         case .renewal, .largeBody, .continuation, .proposal, .hashing, .background: nil
         }

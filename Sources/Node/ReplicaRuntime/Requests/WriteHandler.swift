@@ -17,14 +17,12 @@ package final class WriteHandler: LoopComponent {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
-    /// Nil on other event loops than the root replica's, which alone sends messages.
-    private let outbox: Outbox?
+    private let messages: MessageTracker
     private let quorum: QuorumMonitor
     private let buffers: ResponseBuffers
     private let responder: Responder
     private let submitter: CommandSubmitter
     private let explainer: WriteExplainer
-    private let longPolls: LongPollManager
     private let deferred: DeferredResponses
     private let coordination: CoordinationHandler
     private let heartbeats: HeartbeatHandler
@@ -36,21 +34,20 @@ package final class WriteHandler: LoopComponent {
         [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: ResponseContext)] = []
 
     init(
-        services: RequestServices, longPolls: LongPollManager, deferred: DeferredResponses,
-        coordination: CoordinationHandler, heartbeats: HeartbeatHandler
+        services: RequestServices, deferred: DeferredResponses,
+        coordination: CoordinationHandler, heartbeats: HeartbeatHandler, messages: MessageTracker
     ) {
         environment = services.environment
         core = services.core
         transport = services.transport
         inFlight = services.inFlight
-        outbox = services.shared.main?.outbox
+        self.messages = messages
         quorum = services.quorum
         buffers = services.buffers
         responder = services.responder
         submitter = services.submitter
         explainer = services.explainer
         calls = services.admission.scheduler
-        self.longPolls = longPolls
         self.deferred = deferred
         self.coordination = coordination
         self.heartbeats = heartbeats
@@ -73,6 +70,7 @@ package final class WriteHandler: LoopComponent {
         }
         if deferred.deferDeletion(plan, id, outcome, on: handle) { return }
         if replies.begin(plan, id, outcome, on: handle) { return }
+        if plan.sending != nil, messages.track(plan, id, outcome, on: handle) { return }
         if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
             if deferred.deferMembershipChange(plan, id, outcome, on: handle) { return }
             return coordination.finish(plan, id, outcome, on: handle)
@@ -80,10 +78,6 @@ package final class WriteHandler: LoopComponent {
         if case .replayed(let first, let original) = outcome {
             if deferred.deferMembershipChange(plan, id, outcome, on: handle) { return }
             if first.isWaiting { return coordination.wait(for: original, plan, on: handle, isRepeat: true) }
-            if var message = plan.message, message.wait != nil, outbox?.record(original) != nil {
-                message.isReplay = true
-                return longPolls.awaitDelivery(of: original, message, on: handle)
-            }
         }
         coordination.endAttempt(plan, on: handle)
         if case .replayed = outcome, coordination.finishRepeatedGrant(plan, id, outcome, on: handle) {
@@ -100,6 +94,7 @@ package final class WriteHandler: LoopComponent {
         }
         audit(outcome, of: plan, on: handle)
         if replies.begin(plan, id, outcome, on: handle) { return }
+        if plan.sending != nil, messages.track(plan, id, outcome, on: handle) { return }
         if coordination.finishRepeatedGrant(plan, id, outcome, on: handle) { return }
         respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
     }
@@ -151,7 +146,7 @@ package final class WriteHandler: LoopComponent {
         }
         if core.keyspace.agreedLevel < .newest, case .operation(let change) = plan.change,
             core.keyspace.lacksSupport(forSettingsIn: change)
-                || core.keyspace.lacksSupport(forTopicsIn: change)
+                || core.keyspace.lacksSupport(forSequencesIn: change)
         {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }

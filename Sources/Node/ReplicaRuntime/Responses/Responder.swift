@@ -231,7 +231,7 @@ extension HTTPAPI {
         settings.memberNames = memberList.members.map(\.name)
         settings.timeZoneFile = TimeZoneDatabase.file(named:)
         settings.algorithms =
-            [.raft, .membership, .link, .clock, .event, .broadcast, .snapshot, .lease]
+            [.raft, .membership, .link, .clock, .event, .broadcast, .lease]
             + LockKind.allCases.map { .lock($0) } + [.task, .job, .group]
         self.init(settings: settings)
     }

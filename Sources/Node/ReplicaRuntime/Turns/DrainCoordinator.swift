@@ -80,15 +80,14 @@ package final class DrainCoordinator: LoopComponent {
             case .write(let handle, let plan): responder.reject(handle, .outcomeUnknown, plan.traits)
             case .importing(let importing):
                 responder.reject(importing.handle, .outcomeUnknown, importing.plan.traits)
-            case .removingMessages(let removal):
-                delegates.state?.finishRemoval(removal, count: 0, failure: .outcomeUnknown)
             case .read(let handle, let plan, _): responder.reject(handle, .shuttingDown, plan.traits)
             case .local(let handle, let plan), .log(let handle, let plan):
                 responder.reject(handle, .shuttingDown, plan.traits)
             case .message(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
             case .messages(let handle, _, let traits): responder.reject(handle, .shuttingDown, traits)
-            case .continuation(let resume): resume(.shuttingDown)
-            case .proposal(let completion): completion(.failure(Problem(.outcomeUnknown)))
+            case .continuation(let resume), .inboxRead(_, let resume): resume(.shuttingDown)
+            case .proposal(let completion), .inboxWrite(_, let completion):
+                completion(.failure(Problem(.outcomeUnknown)))
             case .hashing(let completion): completion(.failure(Problem(.shuttingDown)))
             case .renewal, .largeBody, .background: break
             }

@@ -1,4 +1,6 @@
+import API
 import Clocks
+import Consensus
 import Links
 import NodeServices
 import NodeSettings
@@ -8,39 +10,39 @@ import Replication
 import Store
 
 /// Puts incoming messages into the local inboxes, and sends receipts to their senders.
-final class MessageReceiver: LoopComponent {
+final class MessageReceiver: LoopComponent, LinkInboxDelegate {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let waiters: Waiters
-    private let inboxes: Inboxes
+    let inboxes: LinkInboxes
     private let outbox: Outbox
     private let datagrams: DatagramTransport
     private let tracer: RequestTracer
     private let clocks: ClockService
     private let directory: ParticipantDirectory
-    private let snapshotRecorder: GlobalSnapshotRecorder
+    private var nextVoterCheck: Instant = .zero
 
-    init(services: RequestServices, directory: ParticipantDirectory, snapshotRecorder: GlobalSnapshotRecorder)
-    {
+    init(services: RequestServices, directory: ParticipantDirectory) {
         environment = services.environment
         core = services.core
-        waiters = services.waiters
         inboxes = services.inboxes
         outbox = services.outbox
         datagrams = services.datagrams
         tracer = services.tracer
         clocks = services.clocks
         self.directory = directory
-        self.snapshotRecorder = snapshotRecorder
     }
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.timers) { [self] in
-            for message in datagrams.links.takeDeliveredBroadcasts() {
-                receive(message.bytes, from: message.id.origin)
-            }
+            if nextVoterCheck <= now { updateVoters() }
             receiveFromLinks()
         }
+    }
+
+    /// A uniform broadcast waits for a majority of the voters.
+    func updateVoters() {
+        datagrams.links.setVoters(Set(core.raft.configuration.voters))
+        nextVoterCheck = now + .seconds(1)
     }
 
     /// Adds a received message to a local inbox. If it is rejected, the sending node is notified.
@@ -49,40 +51,50 @@ final class MessageReceiver: LoopComponent {
     ) {
         let message = tracer.logDelivery(of: message)
         let name = message.recipient.isEmpty ? configuration.name : message.recipient
-        let verdict: Inboxes.Outcome
-        if directory.home(of: name) != memberList.localID {
-            verdict = .absent
-        } else if inboxes.put(message, into: name, stamp, from: origin, mayRepeat: mayRepeat, at: wall) {
-            waiters.needsRecheck = true
+        let isHere = directory.home(of: name) == memberList.localID
+        if isHere, put(message, stamp, into: name, from: origin, mayRepeat: mayRepeat, wasAccepted: true) {
             return
-        } else {
-            verdict = .full
         }
-        if let origin { sendReceipt(origin, Receipt(verdict: verdict, inbox: name, ids: [message.id])) }
+        guard let origin else { return }
+        sendReceipt(origin, Receipt(verdict: isHere ? .full : .absent, inbox: name, ids: [message.id]))
     }
 
-    /// Adds an atomic broadcast to this node's inbox.
+    /// Returns false if the message does not fit.
+    func put(
+        _ content: InboxMessage, _ stamp: Stamp, into name: String, from origin: NodeID? = nil,
+        mayRepeat: Bool = false, wasAccepted: Bool
+    ) -> Bool {
+        var item = InboxItem(id: content.id, time: wall)
+        (item.from, item.channel, item.body) = (content.sender, content.channel, content.body)
+        (item.trace, item.stamp) = (content.trace, stamp)
+        item.isDuplicate = mayRepeat && inboxes[name].messages.contains { $0.item.id == content.id }
+        var message = LinkInbox.Message(item, after: core.keyspace.lastOffset)
+        (message.origin, message.isBroadcast) = (origin, content.recipient.isEmpty)
+        return inboxes.put(message, into: name, wasAccepted: wasAccepted)
+    }
+
+    /// Adds an atomic broadcast of level 5 to this node's inbox.
     func deliver(_ announcement: Announcement, id: RequestID) {
-        let context: LoggedContext = LoggedContext(announcement.context)
-        let message: InboxMessage = InboxMessage(
-            sender: announcement.sender, recipient: "", channel: announcement.channel, id: id,
-            body: announcement.body)
-        observeSender(context, sentAt: context.stamp.hybrid?.wall ?? wall)
-        datagrams.links.recordForSnapshots(message, context, to: configuration.name)
-        deliver(message, context.stamp)
+        let stamp = Stamp(leading: announcement.context)
+        clocks.merge(stamp)
+        deliver(
+            InboxMessage(
+                sender: announcement.sender, recipient: "", channel: announcement.channel, id: id,
+                body: announcement.body), stamp)
     }
 
-    /// Merges the sender's clocks before a message from the Raft log is delivered. If the message was sent
-    /// after its sender recorded a global snapshot, this node first records its own state for that snapshot.
-    func observeSender(_ context: LoggedContext, sentAt: WallTime) {
-        let age: Instant.TimeAmount = .milliseconds(Int(wall.milliseconds - sentAt.milliseconds))
-        if age < datagrams.links.snapshots.options.timeout {
-            datagrams.links.observe(context.marker, at: now)
-            snapshotRecorder.recordPending()
-        }
-        // The error for a clock that is too far ahead is ignored here. It is reported when that clock's
-        // timestamps arrive over a link.
-        try? clocks.observe(context.stamp)
+    private func deliver(_ gap: LinkGap) {
+        let name = gap.inbox.isEmpty ? configuration.name : gap.inbox
+        guard directory.home(of: name) == memberList.localID else { return }
+        var item = InboxItem(id: core.nextRequestID(), time: wall)
+        (item.gap, item.missed, item.channel) = (.undelivered, gap.count, gap.channel)
+        inboxes.append(LinkInbox.Message(item, after: core.keyspace.lastOffset), to: name)
+    }
+
+    func consume(_ messages: [LinkInbox.Message], from name: String) -> Int {
+        let removed = inboxes.remove(messages, from: name)
+        settle(removed, in: name, .removing)
+        return removed.count
     }
 
     private func sendReceipt(_ peer: NodeID, _ receipt: Receipt) {
@@ -92,15 +104,14 @@ final class MessageReceiver: LoopComponent {
     }
 
     /// Reports the outcome of these messages to their senders.
-    func settle(_ messages: [Inbox.Message], in name: String, _ verdict: Inboxes.Outcome) {
-        inboxes.forget(messages.map(\.content.id), of: name)
+    private func settle(_ messages: [LinkInbox.Message], in name: String, _ verdict: LinkInboxes.Outcome) {
         var receipts: [NodeID: [RequestID]] = [:]
-        for message in messages {
+        for message in messages where message.item.gap == nil {
             if let origin = message.origin {
-                receipts[origin, default: []].append(message.content.id)
+                receipts[origin, default: []].append(message.item.id)
             } else {
                 _ = outbox.recordReceipt(
-                    message.content.id, verdict, in: name, of: memberList.localID, at: wall)
+                    message.item.id, verdict, in: name, of: memberList.localID, at: wall)
             }
         }
         for (peer, ids) in receipts { sendReceipt(peer, Receipt(verdict: verdict, inbox: name, ids: ids)) }
@@ -112,15 +123,12 @@ final class MessageReceiver: LoopComponent {
             switch event {
             case .message(let bytes, let peer, let mayRepeat):
                 receive(bytes, from: peer, mayRepeat: mayRepeat)
-            case .process(let process, let peer):
-                datagrams.links.recordProcess(process, of: peer)
-                snapshotRecorder.recordPending()
-            case .globalSnapshot(let bytes, let peer):
-                datagrams.links.receive(snapshotMessage: bytes, from: peer, at: now)
-                snapshotRecorder.recordPending()
+            case .gap(let gap): deliver(gap)
             case .retransmitted(let number, let attempts, let peer):
                 outbox.recordRetransmission(number, attempts: attempts, to: peer)
-            case .ended(let number, let outcome, let peer): outbox.end(number, outcome, to: peer, at: wall)
+            case .ended(let number, let outcome, let peer):
+                guard let gap = outbox.end(number, outcome, to: peer, at: wall) else { break }
+                datagrams.links.report(gap, to: peer)
             case .receipt(let bytes, let peer):
                 guard let receipt = Receipt(bytes) else { break }
                 for id in receipt.ids {
@@ -135,44 +143,27 @@ final class MessageReceiver: LoopComponent {
     /// Adds a message received over a link to its inbox, and merges the sender's clocks.
     private func receive(_ bytes: [UInt8], from peer: NodeID, mayRepeat: Bool = false) {
         guard let stampedMessage = StampedMessage(bytes) else { return }
-        let inbox =
-            stampedMessage.message.recipient.isEmpty ? configuration.name : stampedMessage.message.recipient
-        datagrams.links.recordForSnapshots(stampedMessage, to: inbox, from: peer, at: now)
-        snapshotRecorder.recordPending()
         clocks.observe(stampedMessage.stamp, from: peer)
         deliver(
             stampedMessage.message, stampedMessage.stamp,
             from: stampedMessage.message.recipient.isEmpty ? nil : peer, mayRepeat: mayRepeat)
     }
 
-    /// Called when a participant is added, removed or moved. Drops the participant's local inbox and state
-    /// unless this node still hosts it.
+    /// Called when a participant is added, removed or moved. Drops its messages unless this node is its home.
     func participantChanged(_ name: String) {
         guard directory.home(of: name) != memberList.localID else { return }
-        settle(inboxes.close(name), in: name, .absent)
-        // Wake the inbox's waiting readers, so that they learn which node hosts it now.
-        inboxes.markChanged(name)
-    }
-
-    /// Called after a snapshot replaced the replicated state. Infers the outcome of each message sent through
-    /// the Raft log from whether it is still in its inbox.
-    func stateReplaced() {
-        snapshotRecorder.recordAllLogged()
-        for (number, inbox, until) in outbox.expectedLogged
-        where !core.keyspace.hasLoggedMessage(number, in: inbox) {
-            outbox.end(logged: number, wasTaken: wall < until, at: wall)
-        }
+        settle(inboxes.remove(inboxes[name].messages, from: name), in: name, .absent)
     }
 }
 
 /// Reports the outcome of inbox messages to the node that sent them. Encoding: the outcome, the
 /// length-prefixed inbox name, and the IDs of 16 bytes each.
 struct Receipt {
-    var verdict: Inboxes.Outcome
+    var verdict: LinkInboxes.Outcome
     var inbox: String
     var ids: [RequestID]
 
-    init(verdict: Inboxes.Outcome, inbox: String, ids: [RequestID]) {
+    init(verdict: LinkInboxes.Outcome, inbox: String, ids: [RequestID]) {
         (self.verdict, self.inbox, self.ids) = (verdict, inbox, ids)
     }
 
@@ -193,7 +184,7 @@ struct Receipt {
 
     init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
-        guard let code = try? reader.byte(), let verdict = Inboxes.Outcome(rawValue: code),
+        guard let code = try? reader.byte(), let verdict = LinkInboxes.Outcome(rawValue: code),
             let inbox = try? reader.string()
         else { return nil }
         self.init(verdict: verdict, inbox: inbox, ids: [])

@@ -1,5 +1,6 @@
 import API
 import Clocks
+import Consensus
 import Links
 import NodeCore
 import NodeServices
@@ -9,12 +10,12 @@ import ReplicaRuntime
 import Replication
 import Store
 
-/// Sends messages and broadcasts over the links between nodes, and reports what became of them.
+/// Sends messages and broadcasts over the links between nodes.
 final class MessageSender: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let waiters: Waiters
-    private let inboxes: Inboxes
+    private let quorum: QuorumMonitor
+    private let receiver: MessageReceiver
     private let outbox: Outbox
     private let datagrams: DatagramTransport
     private let tracer: RequestTracer
@@ -27,12 +28,12 @@ final class MessageSender: EnvironmentAccess {
 
     init(
         services: RequestServices, peerSender: PeerSender, longPolls: LongPollManager,
-        directory: ParticipantDirectory
+        directory: ParticipantDirectory, receiver: MessageReceiver
     ) {
         environment = services.environment
         core = services.core
-        waiters = services.waiters
-        inboxes = services.inboxes
+        quorum = services.quorum
+        self.receiver = receiver
         outbox = services.outbox
         datagrams = services.datagrams
         tracer = services.tracer
@@ -42,26 +43,6 @@ final class MessageSender: EnvironmentAccess {
         self.peerSender = peerSender
         self.longPolls = longPolls
         self.directory = directory
-    }
-
-    func serveRecord(_ id: RequestID, _ traits: RequestTraits, on handle: RequestHandle) {
-        let record = readableRecord(id, on: handle)
-        responder.send(
-            handle,
-            responder.api.render(
-                record: record, of: id, traits: traits, context: core.responseContext()))
-    }
-
-    /// Resumes a request that waits for the delivery of its message.
-    func resume(_ waiter: Waiter, plan: MessagePlan, id: RequestID, isOver: Bool) {
-        let record = outbox.record(id)
-        guard isOver || record?.isFinal ?? true else { return waiters.insert(waiter) }
-        outbox.endAwaiting(id)
-        var context = core.responseContext()
-        context.requestID = id
-        responder.send(
-            waiter.handle, responder.api.render(awaited: plan, record: record, of: id, context: context)
-        )
     }
 
     /// Sends a message. If a recipient is unknown, the node first catches up with the leader, unless it has
@@ -148,27 +129,18 @@ final class MessageSender: EnvironmentAccess {
         return names.first { directory.home(of: $0) == nil }
     }
 
-    /// Sends a message to all its recipients. Throws only if the message is too long. If the message belongs
-    /// to a participant's atomic step (consume, publish state, send), `stepStamp` holds that step's
-    /// timestamps.
-    func post(
-        _ plan: MessagePlan, by user: String?, _ trace: TraceContext?, _ stepStamp: Stamp? = nil
+    /// Sends a message to all its recipients. Throws only if the message is too long.
+    private func post(
+        _ plan: MessagePlan, by user: String?, _ trace: TraceContext?
     ) throws(LinkRejection) -> MessageRecord {
         let id = core.nextRequestID()
-        if stepStamp == nil { clocks.tick() }
-        let stamp = stepStamp ?? memberList.peerStamp(clocks.stamp)
-        let names: [String]
-        switch plan.to {
-        case .all: names = memberList.peers.map(\.name)
-        case .named(let named): names = named
-        }
-        var record = MessageRecord(
-            id: id, delivery: plan.delivery, ordering: plan.ordering, channel: plan.channel, from: plan.from,
-            sent: wall, until: WallTime(milliseconds: wall.milliseconds + Int64(plan.ttl.milliseconds)))
-        (record.stamp, record.idempotencyKey, record.user) = (stamp, plan.idempotencyKey, user)
+        clocks.tick()
+        let stamp = memberList.peerStamp(clocks.stamp)
+        var record = MessageRecord(id, of: plan, stamp, at: wall)
+        record.user = user
         record.stamp.vector = nil
         var deliveries: [(index: Int, node: NodeID, numbers: [UInt64])] = []
-        for (index, name) in names.enumerated() {
+        for (index, name) in plan.names.enumerated() {
             var recipient = MessageRecord.Recipient(
                 name: name, node: directory.home(of: name), state: .unknown)
             defer {
@@ -180,9 +152,7 @@ final class MessageSender: EnvironmentAccess {
                 sender: plan.from, recipient: recipient.inbox, channel: plan.channel, id: id,
                 body: plan.body, trace: trace)
             do throws(LinkRejection) {
-                let sent = try transmit(
-                    StampedMessage(inboxMessage, stamp, after: datagrams.links.snapshots.tags), plan,
-                    to: destination)
+                let sent = try transmit(StampedMessage(inboxMessage, stamp), plan, to: destination)
                 recipient.state = sent.state
                 deliveries.append((index, destination, sent.numbers))
             } catch .tooLong {
@@ -205,35 +175,24 @@ final class MessageSender: EnvironmentAccess {
     ) throws(LinkRejection) -> (state: MessageRecord.State, numbers: [UInt64]) {
         guard destination != memberList.localID else {
             let name = stampedMessage.message.recipient
-            guard inboxes.put(stampedMessage.message, into: name, stampedMessage.stamp, at: wall) else {
+            guard receiver.put(stampedMessage.message, stampedMessage.stamp, into: name, wasAccepted: false)
+            else {
                 throw .full
             }
             return (.delivered, [])
         }
-        var (bytes, rung) = (stampedMessage.encoded(), plan.rung)
-        if plan.delivery != .reliable {
-            let maxBytes =
-                StampedMessage.maxUnfragmentedBytes + stampedMessage.snapshots.count
-                * GlobalSnapshotID.maxEncodedBytes
-            bytes = stampedMessage.encoded(within: maxBytes)
-            if bytes.count > maxBytes {
-                guard plan.delivery == .unreliable else { throw .tooLong }
-                // A message too large for a datagram is sent in an HTTP peer request, still at most once.
-                // That works only without global snapshot IDs, which a peer request cannot carry.
-                if stampedMessage.snapshots.isEmpty {
-                    guard let index = core.node.linkIndex(destination),
-                        core.node.links[index].canQueueBestEffort
-                    else {
-                        throw .full
-                    }
-                    peerSender.send(.inbox(stampedMessage.message), to: destination)
-                    return (.sent, [])
-                }
-                rung = .perfect
-            }
+        let maxBytes = plan.delivery == .reliable ? Int.max : StampedMessage.maxUnfragmentedBytes
+        let bytes = stampedMessage.encoded(within: maxBytes)
+        if bytes.count > maxBytes {
+            guard plan.delivery == .unreliable else { throw .tooLong }
+            // A message too large for a datagram is sent in an HTTP peer request, still at most once.
+            guard let index = core.node.linkIndex(destination), core.node.links[index].canQueueBestEffort
+            else { throw .full }
+            peerSender.send(.inbox(stampedMessage.message), to: destination)
+            return (.sent, [])
         }
         let numbers = try datagrams.links.send(
-            bytes, to: destination, on: rung, expires: now + plan.ttl, at: now)
+            bytes, to: destination, on: plan.rung, expires: now + plan.linkTTL, at: now)
         return (.sent, plan.delivery == .unreliable ? [] : numbers)
     }
 
@@ -244,8 +203,13 @@ final class MessageSender: EnvironmentAccess {
         let stampedMessage = StampedMessage(
             InboxMessage(
                 sender: plan.sender, recipient: "", channel: plan.channel, id: id, body: plan.body),
-            memberList.peerStamp(clocks.stamp), after: datagrams.links.snapshots.tags)
+            memberList.peerStamp(clocks.stamp))
         var outcome = BroadcastOutcome(id: id, stamp: clocks.stamp)
+        if plan.abstraction == .uniform {
+            receiver.updateVoters()
+            let voters = Set(core.raft.configuration.voters)
+            outcome.awaitsMajority = voters.subtracting(quorum.unreachableMembers).count * 2 <= voters.count
+        }
         do throws(BroadcastRejection) {
             _ = try datagrams.links.sendBroadcast(
                 stampedMessage.encoded(within: Link.maxMessageBytes - 128), plan.abstraction.kind, at: now)
@@ -260,32 +224,6 @@ final class MessageSender: EnvironmentAccess {
         context.requestID = id
         responder.send(
             handle, responder.api.render(broadcast: plan, outcome: outcome, context: context))
-    }
-
-    /// Prepares a message write for the Raft log. Attaches this node's logical timestamps, and the IDs of the
-    /// global snapshots for which the node has recorded its state.
-    func stamped(_ plan: WritePlan) -> WritePlan {
-        clocks.tick()
-        let stamp = memberList.peerStamp(clocks.stamp)
-        let cuts = datagrams.links.snapshots
-        let letter = GlobalSnapshotStamp(node: cuts.localID, process: cuts.process, snapshots: cuts.tags)
-        var plan = plan
-        plan.setSendContext(stamp, context: LoggedContext(stamp, letter).encoded())
-        return plan
-    }
-
-    /// Returns a message's delivery record, if the caller sent the message or has read permission for all of
-    /// its recipients.
-    private func readableRecord(_ id: RequestID, on handle: RequestHandle) -> MessageRecord? {
-        guard let record = outbox.record(id) else { return nil }
-        let isOwn = record.user == permissions.owner(on: handle)
-        let isReadable = record.recipients.allSatisfy { recipient in
-            permissions.allows(RequiredPermission(.read, .participants, recipient.inbox), on: handle)
-                || isOwn
-                    && permissions.allows(
-                        RequiredPermission(.write, .participants, recipient.inbox), on: handle)
-        }
-        return isReadable ? record : nil
     }
 }
 

@@ -1,36 +1,25 @@
+import NodeServices
 import ReplicaRuntime
 
-/// Wires messages, inboxes, events and global snapshots.
+/// Wires the messages and events that travel as datagrams.
 struct MessagingComponents {
-    let directory: ParticipantDirectory
-    let snapshotRecorder: GlobalSnapshotRecorder
+    let reporter: LinkMessageReporter
     let receiver: MessageReceiver
-    let inboxReader: InboxReader
     let messageSender: MessageSender
-    let participants: ParticipantHandler
-    let globalSnapshots: GlobalSnapshotHandler
     let events: EventHandler
 
-    init(
-        services: RequestServices, network: NetworkComponents, replica: HostedReplica,
-        operations: OperationsComponents
-    ) {
-        directory = ParticipantDirectory(environment: services.environment, core: services.core)
-        snapshotRecorder = GlobalSnapshotRecorder(services: services, directory: directory)
-        receiver = MessageReceiver(
-            services: services, directory: directory, snapshotRecorder: snapshotRecorder)
-        inboxReader = InboxReader(
-            services: services, directory: directory, snapshotRecorder: snapshotRecorder, receiver: receiver)
+    init(services: RequestServices, network: NetworkComponents, replica: HostedReplica) {
+        let directory = ParticipantDirectory(environment: services.environment, core: services.core)
+        reporter = LinkMessageReporter(services: services)
+        receiver = MessageReceiver(services: services, directory: directory)
         messageSender = MessageSender(
             services: services, peerSender: network.peerSender, longPolls: replica.longPolls,
-            directory: directory)
-        participants = ParticipantHandler(
-            services: services, replica: replica, directory: directory, receiver: receiver,
-            inboxReader: inboxReader, messageSender: messageSender,
-            nodeStatus: operations.statusReporter.status)
-        globalSnapshots = GlobalSnapshotHandler(
-            services: services, snapshotRecorder: snapshotRecorder,
-            nodeStatus: operations.statusReporter.status)
+            directory: directory, receiver: receiver)
         events = EventHandler(services: services, streamer: replica.streamer)
+        services.delegates.links = receiver
+        services.inboxes.onArrival = { [weak replica, weak reporter] name in
+            replica?.wakeReaders(of: name)
+            reporter?.messageArrived(for: name)
+        }
     }
 }

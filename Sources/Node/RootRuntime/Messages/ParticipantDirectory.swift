@@ -1,10 +1,9 @@
-import API
 import NodeSettings
 import Primitives
 import ReplicaRuntime
 import Store
 
-/// Finds the node that keeps a participant's inbox.
+/// Finds the node to which links deliver a recipient's messages.
 final class ParticipantDirectory: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -23,17 +22,5 @@ final class ParticipantDirectory: EnvironmentAccess {
 
     func inboxName(_ name: String) -> String {
         name.hasPrefix("node:") ? String(name.dropFirst(5)) : name
-    }
-
-    func location(of name: String) -> ParticipantLocation {
-        guard let home = home(of: name), let member = memberList.member(home) else { return .unknown }
-        return home == memberList.localID ? .local : .remote(node: member.name, url: member.clientURL)
-    }
-
-    /// The names of this node and of the participants (named clients) that it hosts.
-    var localNames: [String] {
-        let participants = core.keyspace.participants(limit: .max)
-        return [configuration.name]
-            + participants.filter { $0.home == configuration.name }.map(\.name)
     }
 }

@@ -208,7 +208,9 @@ extension Plan {
         var items: [[UInt8]] = []
         switch self {
         case .write(let plan):
-            if let message = plan.message { return message.names.map { Array($0.utf8) } }
+            if case .participant = plan.responseKind, let messages = plan.sending?.messages {
+                return messages.prefix(AuditDetails.maxNames).flatMap { $0.names.map { Array($0.utf8) } }
+            }
             guard case .operation(let operation) = plan.change else { return [] }
             operation.collectNames(into: &items, limit: AuditDetails.maxNames)
         case .importLines(let plan):
@@ -254,7 +256,7 @@ extension Transaction {
         }
     }
 
-    /// Collects the keys, queues and topics that either branch may change.
+    /// Collects the keys, queues, topics and inboxes that either branch may change.
     fileprivate func collectNames(into items: inout [[UInt8]], limit maximum: Int) {
         for step in then + (otherwise ?? []) where items.count < maximum {
             switch step {
@@ -264,6 +266,7 @@ extension Transaction {
             case .deleteRange(let range): items.append(range.start)
             case .enqueue(let queue, _), .acknowledge(let queue, _): items.append(Array(queue.utf8))
             case .topic(let step): items.append(Array(step.topic.utf8))
+            case .participant(let step): items += step.messages.flatMap(\.to).map { Array($0.inbox.utf8) }
             case .transaction(let nested): nested.collectNames(into: &items, limit: maximum)
             case .get, .list: break
             }

@@ -142,8 +142,7 @@ extension Plan {
         switch self {
         case .message(let plan): [plan]
         case .messages(let plans, _): plans
-        case .write(let plan): plan.message.map { [$0] } ?? []
-        case .local(let plan): if case .step(let step) = plan.view { step.messages } else { [] }
+        case .write(let plan): plan.sending?.messages ?? []
         default: []
         }
     }

@@ -5,7 +5,8 @@ import Store
 
 extension RouteEntry {
     static let nodes: [RouteEntry] = [
-        route(.snapshotState, .post, "/state/snapshot", .read(.participants), [.timeout]),
+        route(.snapshotState, .post, "/state/snapshot", .read(.participants), [.timeout])
+            .errors(.contentTooLarge),
         route(
             .state, .get, "/state", .read(.cluster),
             Parameter.freshness + [.node, .watch, .from, .after, .max, .wait]
@@ -31,7 +32,8 @@ extension RouteEntry {
         )
         .errors(.queueFull),
         route(
-            .readInbox, .get, "/inbox/{participant}", .acquire(.participants), [.wait, .max, .channel, .ack]
+            .readInbox, .get, "/inbox/{participant}", .acquire(.participants),
+            [.wait, .max, .channel, .ack, .timeout]
         )
         .parameter(.wait, .cappedWait)
         .parameter(.max, .init(.count(upTo: 1_000), default: "10"))
@@ -44,7 +46,7 @@ extension RouteEntry {
         .errors(.participantNotFound, .tooManyWatchers),
         route(
             .acknowledgeInbox, .post, "/inbox/{participant}/ack", .acquire(.participants),
-            [.id, .upto, .timeout]
+            [.id, .upto, .channel, .timeout]
         )
         .errors(.participantNotFound),
         route(.publishEvent, .post, "/events/{name}", .write(.events), [.ttl, .scope, .timeout])

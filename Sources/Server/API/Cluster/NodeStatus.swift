@@ -90,22 +90,10 @@ public struct NodeStatus: Sendable {
     public var members: [Member] = []
     /// The links to the other nodes, sorted by name.
     public var links: [Peer] = []
-    /// The number of messages in the inbox that the request names or, by default, in this node's own inbox.
+    /// The number of messages in this node's own inbox.
     public var inboxDepth = 0
-    /// The messages in the requested inbox.
-    public var inboxItems: [InboxItem] = []
-    /// The node that hosts the requested participant's inbox and state.
+    /// The node whose state was requested.
     public var participantLocation = ParticipantLocation.local
-    /// The requested participant's published state, if any.
-    public var participantState: ParticipantState?
-    /// If the request asked for a participant's state at a past time, the reason why that state is
-    /// unavailable.
-    public var pastGap: PastStateError?
-    /// The result of a participant's atomic step (consume messages, publish state, send messages), if the
-    /// request was one.
-    public var step: Result<StepOutcome, StepError>?
-    /// The requested global snapshot.
-    public var snapshot: GlobalSnapshot?
     /// The number of messages that the request acknowledged and removed from an inbox.
     public var acknowledgedCount = 0
     /// Raft role changes, oldest first.
@@ -263,46 +251,6 @@ extension NodeStatus {
             self.size = size
             self.summary = summary
             self.requestID = requestID
-        }
-    }
-
-    /// A message in an inbox.
-    public struct InboxItem: Sendable {
-        /// The message's identifier.
-        public var id: String
-        /// The sender's name.
-        public var from: String
-        /// The message's channel.
-        public var channel: String
-        /// The payload.
-        public var body: [UInt8]
-        /// The arrival time.
-        public var time: WallTime
-        /// The sender's trace context, if any.
-        public var trace: TraceContext?
-        /// The sender's logical timestamps, where known.
-        public var stamp: Stamp
-        /// For a message stored in the Raft log, its position in the total order of such messages; nil for
-        /// other messages.
-        public var order: UInt64?
-        /// How many times the message has been delivered, as far as the node that hosts the inbox knows.
-        public var attempt = 1
-        /// Whether a duplicate arrived while the message was in the inbox.
-        public var isDuplicate = false
-
-        /// Creates an item.
-        public init(
-            id: String, from: String, channel: String, body: [UInt8], time: WallTime,
-            trace: TraceContext? = nil, stamp: Stamp = Stamp(), order: UInt64? = nil
-        ) {
-            self.stamp = stamp
-            self.order = order
-            self.id = id
-            self.from = from
-            self.channel = channel
-            self.body = body
-            self.time = time
-            self.trace = trace
         }
     }
 

@@ -1,9 +1,8 @@
-// Parsing of requests for node status, leadership transfers and inboxes.
+// Parsing of requests for node status and leadership transfers.
 
 import HTTP
 import JSON
 import Primitives
-import WatchProtocol
 
 extension HTTPAPI {
     /// Parses `GET /state`, which returns the node's current state or, with `watch`, streams its state
@@ -66,20 +65,17 @@ extension HTTPAPI {
         case .metrics:
             let accept = request.http.fieldText("accept")?.lowercased() ?? ""
             return .metrics(openMetrics: accept.contains("application/openmetrics-text"))
-        case .readInbox, .streamInbox: return .inbox(try inbox(route, request))
-        case .acknowledgeInbox: return try acknowledgement(request)
-        case .readParticipantState, .writeParticipantState: return try stateView(route, request)
-        case .stepParticipant: return try stepView(request)
-        case .snapshotState: return .snapshot
+        case .readInbox, .streamInbox: return try inboxView(route, request)
+        case .acknowledgeInbox: return try acknowledgementView(request)
         default:
             preconditionFailure("\(route) is not a node-local route")
         }
     }
 
     private func count(
-        _ name: Parameter, _ request: RequestContext, default defaultValue: Int, maximum: UInt64 = 10_000
+        _ name: Parameter, _ request: RequestContext, default defaultValue: Int
     ) throws(Problem) -> Int {
-        try request.parameters.number(name, in: 1...maximum).map { Int($0) } ?? defaultValue
+        try request.parameters.number(name, in: 1...10_000).map { Int($0) } ?? defaultValue
     }
 
     private func probe(_ kind: ProbeQuery.Kind, _ request: RequestContext) throws(Problem) -> ProbeQuery {
@@ -91,40 +87,6 @@ extension HTTPAPI {
             query.excluded = excluded.split(separator: ",").map(String.init)
         }
         return query
-    }
-
-    private func inbox(_ route: RouteID, _ request: RequestContext) throws(Problem) -> InboxQuery {
-        enum Acknowledgement: String { case auto, none }
-        let parameters = request.parameters
-        let word = try parameters.choice(.ack, of: Acknowledgement.self, expected: "auto or none")
-        var query = InboxQuery(
-            participant: try request.name("participant name"), max: 0, channel: try channel(parameters),
-            consumes: word == .auto)
-        if route == .streamInbox {
-            let end = try streamEnd(parameters)
-            query.stream = InboxStream(
-                format: prefersEventStream(request.http) ? .events : .lines, maxItems: end.most,
-                wait: end.wait)
-        } else {
-            query.max = try count(.max, request, default: 10, maximum: 1000)
-            query.wait =
-                try parameters.duration(.wait, maximum: settings.limits.maximumWait)
-                ?? parameters.preferredWait
-        }
-        return query
-    }
-
-    private func acknowledgement(_ request: RequestContext) throws(Problem) -> LocalPlan.View {
-        try request.parameters.reject(.id, with: .upto)
-        let participant = try request.name("participant name")
-        if let id = try request.parameters.text(.id) {
-            return .acknowledge(participant: participant, id: id, andAllBefore: false)
-        }
-        guard let id = try request.parameters.text(.upto) else {
-            throw Problem(
-                .badRequest, "ack needs id= (one message) or upto= (that message and all before it)")
-        }
-        return .acknowledge(participant: participant, id: id, andAllBefore: true)
     }
 
     func planTransfer(_ request: RequestContext) throws(Problem) -> Plan {

@@ -22,13 +22,6 @@ extension HTTPAPI {
             return redirect
         }
         switch plan.view {
-        case .participantState(let name, _), .publishState(let name, _):
-            if let gap = status.pastGap {
-                return problem(Self.problem(gap, of: name), traits: traits, context: context)
-            }
-            return json { write(status.participantState, of: name, to: &$0) }
-        case .step(let step):
-            return render(step, status.step, depth: status.inboxDepth, traits: traits, context: context)
         case .backup:
             preconditionFailure("a backup response must be served from the backup file, not rendered here")
         case .verify:
@@ -37,8 +30,6 @@ extension HTTPAPI {
         case .top: preconditionFailure("the load is rendered from the scheduler's flows")
         case .doctor, .stopCheck, .namespaces, .clusterMetrics:
             preconditionFailure("the report is rendered after the peers have been queried")
-        case .snapshot:
-            return json { json in if let snapshot = status.snapshot { write(snapshot, to: &json) } }
         case .state: return json { writeState(status, to: &$0) }
         case .clock(let readQuery):
             return render(clock: readQuery, status.clock, traits: traits, context: context)
@@ -67,12 +58,7 @@ extension HTTPAPI {
         case .metricsHistory: return json { status.metricsHistory.write(to: &$0) }
         case .metrics(let openMetrics):
             return render(metrics: status.metrics, openMetrics: openMetrics, traits: traits, context: context)
-        case .inbox(let query): return json { writeInbox(status, query, to: &$0) }
-        case .acknowledge:
-            return json { json in
-                json.field("acknowledged", status.acknowledgedCount)
-                json.field("depth", status.inboxDepth)
-            }
+        case .inbox, .acknowledge: preconditionFailure("an inbox is rendered from its messages")
         }
     }
 
@@ -289,18 +275,6 @@ extension HTTPAPI {
             json.endObject()
         }
         json.endArray()
-    }
-
-    private func writeInbox(_ status: NodeStatus, _ query: InboxQuery, to json: inout JSONWriter) {
-        json.name("items")
-        json.beginArray()
-        for item in status.inboxItems {
-            json.beginObject()
-            write(item, to: &json)
-            json.endObject()
-        }
-        json.endArray()
-        json.field("depth", status.inboxDepth)
     }
 }
 

@@ -336,33 +336,32 @@ enum Help {
             "messages",
             """
             curl $P/messages/n2 -d hello                                   send to one node
-            curl -X PUT "$P/participants/me?ttl=1h"                        create your own inbox on this node
+            curl -X PUT "$P/participants/me?ttl=1h"                        create your own inbox
             curl $P/messages/me -d hello                                   send to it, from any node
             curl $P/messages --json '{"to":["n2","n3"],"body":"hello"}'    to several; "*" is all others
             curl $P/messages --json '[{"to":"n2","body":"1"},{"to":"n2","body":"2"}]'   up to 1,000 in one request
-            curl --location-trusted "$P/inbox/me?wait=10s&ack=auto"        read and remove; other nodes redirect
-            curl --location-trusted "$P/inbox/n2"                          read without removing
-            curl -N --location-trusted "$P/inbox/me/stream"                stream, one line per message
-            curl --location-trusted -X POST "$P/inbox/n2/ack?upto=ID"      remove all up to a message
-            curl "$P/messages/n2?delivery=reliable&ordering=fifo" -d one   deliver in sending order
+            curl "$P/inbox/me?wait=10s&ack=auto"                           read and remove, at any node
+            curl --location-trusted "$P/inbox/n2"                          read without removing; n2 serves its own
+            curl -N "$P/inbox/me/stream"                                   stream, one line per message
+            curl -X POST "$P/inbox/me/ack?upto=ID"                         remove all of a channel up to a message
+            curl "$P/messages/n2?delivery=reliable&ordering=fifo" -d one   send over a link, in sending order
             curl $P/messages/ID                                            its status: sent, delivered, acked
 
-            delivery=unreliable   sent once; may be lost, duplicated or delayed
+            delivery=logged       replicated until it is consumed, and in one order for all (the default)
+            delivery=reliable     resent until acknowledged; arrives once if both processes stay up
             delivery=stubborn     resent until ttl expires or it is consumed; arrives at least once
-            delivery=reliable     resent until acknowledged; arrives once if both processes stay up (the default)
-            delivery=logged       stored on a majority of nodes until it is consumed or ttl (24h by default) expires
+            delivery=unreliable   sent once; may be lost, duplicated or delayed
             ordering=fifo         after everything that this node sent to that recipient; for reliable messages
-            ordering=total        in log order for all recipients; implies delivery=logged
             key=K                 deduplicates messages with the same key; so does an Idempotency-Key
             wait=ack              respond when the delivery result is known, or when timeout expires
-            Inboxes keep messages in memory until they are removed, so only logged ones survive a crash of that node.
-            A full inbox rejects messages, which GET /messages/ID reports.
+            A full inbox rejects a logged message. In place of other lost messages, the reader gets "gap":true.
 
-            curl --location-trusted -X PUT $P/participants/me/state --json '{"load":3}'    publish your state
-            curl --location-trusted $P/participants/me/state               read it; at=HLC reads an earlier state
-            curl --location-trusted $P/participants/me/step --json '{"take":["ID"],"state":{"load":4},"send":[{"to":"n2","body":"x"}]}'
-                                                                           consume, publish and send atomically
-            curl -X POST "$P/state/snapshot?pretty"    a consistent global snapshot of all states and in-flight
+            curl -X PUT $P/participants/me/state --json '{"load":3}'       publish your state
+            curl $P/participants/me/state                                  read it; at=HLC reads an earlier state
+            curl $P/participants/me/step --json '{"take":["ID"],"state":{"load":4},"send":[{"to":"n2","body":"x"}]}'
+                                                                           consume, publish and send atomically;
+                                                                           "if" and "then" are as in /txn
+            curl -X POST "$P/state/snapshot?pretty"    a consistent global snapshot of all states and unconsumed
                                                        messages, taken without pausing any participant
 
             """

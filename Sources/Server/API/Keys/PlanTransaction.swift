@@ -40,10 +40,13 @@ struct TransactionReader {
     let limits: HTTPAPI.Limits
 
     /// Parses a whole request body.
-    static func read(_ json: [UInt8], limits: HTTPAPI.Limits) throws(Problem) -> Transaction {
+    static func read(
+        _ json: [UInt8], limits: HTTPAPI.Limits,
+        _ parse: (inout TransactionReader) throws -> Transaction = { try $0.transaction("") }
+    ) throws(Problem) -> Transaction {
         do {
             var reader = TransactionReader(reader: try JSONReader(json), limits: limits)
-            let transaction = try reader.transaction("")
+            let transaction = try parse(&reader)
             try reader.reader.finish()
             guard transaction.isEncodable else {
                 throw Problem.invalid(
@@ -66,15 +69,21 @@ struct TransactionReader {
         self.limits = limits
     }
 
-    private mutating func transaction(_ path: String) throws -> Transaction {
+    mutating func conditions(_ path: String) throws -> [Transaction.Condition] {
+        try list(path) { try $0.condition($1) }
+    }
+
+    mutating func steps(_ path: String) throws -> [Transaction.Step] { try list(path) { try $0.step($1) } }
+
+    mutating func transaction(_ path: String) throws -> Transaction {
         var conditions: [Transaction.Condition] = []
         var (then, otherwise): ([Transaction.Step]?, [Transaction.Step]?) = (nil, nil)
         try reader.beginObject()
         while let name = try reader.nextField() {
             switch name {
-            case "if": conditions = try list(path + "if") { try $0.condition($1) }
-            case "then": then = try list(path + "then") { try $0.step($1) }
-            case "else": otherwise = try list(path + "else") { try $0.step($1) }
+            case "if": conditions = try self.conditions(path + "if")
+            case "then": then = try steps(path + "then")
+            case "else": otherwise = try steps(path + "else")
             default: throw Problem.unknownMember(name, under: path, among: ["if", "then", "else"])
             }
         }

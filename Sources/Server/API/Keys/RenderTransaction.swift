@@ -164,6 +164,7 @@ extension HTTPAPI {
             case .overflow: description = "the value would overflow a 64-bit integer"
             case .queue(let rejection): return Self.problem(rejection).with("field", .text(field))
             case .topic(let rejection): return Self.problem(rejection).with("field", .text(field))
+            case .inbox(let rejection): return Self.problem(rejection)
             case .full: return Self.problem(CoordinationRejection.full).with("field", .text(field))
             case .lockedBySession:
                 return Self.problem(CoordinationRejection.lockedBySession).with("field", .text(field))

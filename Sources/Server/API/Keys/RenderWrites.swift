@@ -1,6 +1,5 @@
 // Responses to writes.
 
-import Clocks
 public import HTTP
 import JSON
 import Primitives
@@ -70,11 +69,8 @@ extension HTTPAPI {
     private func render(
         replayed original: Store.Outcome, of request: RequestID, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
-        var (plan, context) = (plan, context)
+        var context = context
         context.requestID = request
-        // This is a replayed response. If the write sent a message, its original logical timestamps were not
-        // stored, so leave them empty.
-        plan.setSendContext(Stamp(), context: [])
         var response = render(write: plan, outcome: original, context: context)
         response.addField("Idempotent-Replayed", "true" as StaticString)
         return response

@@ -13,7 +13,6 @@ extension HTTPAPI {
 
     /// Parses `POST /messages` with a list of messages. Nothing is sent unless every message is valid.
     func planMessages(_ request: RequestContext) throws(Problem) -> Plan {
-        try rejectRoutingParameters(request, unless: "a single logged message")
         guard request.parameters[.wait] == nil else {
             throw Problem(.badRequest, "wait can only be used with a single message, not with a list").with(
                 "parameter", .text("wait"))
@@ -34,7 +33,13 @@ extension HTTPAPI {
             throw Problem.invalid("key", "is also used by another message in the list")
                 .with("index", .number(UInt64(index)))
         }
-        return .messages(messages, request.traits)
+        // The list is sent in one way, which must be the strongest that any of its messages needs.
+        guard messages.contains(where: { $0.delivery == .logged }) else {
+            try rejectRoutingParameters(request, unless: "delivery=logged")
+            return .messages(messages, request.traits)
+        }
+        for index in messages.indices { messages[index].delivery = .logged }
+        return try planLogged(messages, request)
     }
 
     /// Parses one message of a list. Error messages include the message's index in the list.
@@ -49,10 +54,8 @@ extension HTTPAPI {
             var fields = MessageFields()
             try fields.read(&reader)
             let message = try message(fields, request)
-            guard [.reliable, .unreliable].contains(message.delivery) else {
-                throw Problem(
-                    .badRequest,
-                    "\(message.delivery.rawValue) messages must be sent individually, not in a list")
+            guard message.delivery != .stubborn else {
+                throw Problem(.badRequest, "stubborn messages must be sent individually, not in a list")
             }
             return message
         } catch {

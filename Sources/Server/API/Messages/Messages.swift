@@ -13,7 +13,7 @@ public enum MessageDelivery: String, Sendable, CaseIterable {
     case stubborn
     /// Resent until it is acknowledged. It arrives exactly once if both processes stay up.
     case reliable
-    /// Stored in the Raft log until it is consumed or its TTL expires. The message survives a crash of the
+    /// The default. Replicated until it is consumed or its TTL expires. The message survives a crash of the
     /// sender, the recipient and any minority of nodes (Cachin, Guerraoui and Rodrigues, section 2.4.5).
     case logged
 }
@@ -122,8 +122,8 @@ public struct MessageRecord: Sendable, Equatable {
     public var channel: String
     /// The sender's name.
     public var from: String
-    /// The send time, and the time at which delivery attempts stop.
-    public var sent: WallTime, until: WallTime
+    /// The send time, and the time at which the message expires, if it does.
+    public var sent: WallTime, until: WallTime?
     /// The logical timestamps of the send event.
     public var stamp = Stamp()
     /// The idempotency key, if any.
@@ -139,7 +139,7 @@ public struct MessageRecord: Sendable, Equatable {
     /// Creates a record without recipients.
     public init(
         id: RequestID, delivery: MessageDelivery, ordering: MessageOrdering, channel: String, from: String,
-        sent: WallTime, until: WallTime
+        sent: WallTime, until: WallTime?
     ) {
         self.id = id
         self.delivery = delivery
@@ -148,6 +148,14 @@ public struct MessageRecord: Sendable, Equatable {
         self.from = from
         self.sent = sent
         self.until = until
+    }
+
+    package init(_ id: RequestID, of plan: MessagePlan, _ stamp: Stamp, at time: WallTime) {
+        let ttl: Instant.TimeAmount? = plan.delivery == .logged ? plan.ttl : plan.linkTTL
+        self.init(
+            id: id, delivery: plan.delivery, ordering: plan.ordering, channel: plan.channel, from: plan.from,
+            sent: time, until: ttl.map { WallTime(milliseconds: time.milliseconds + $0.milliseconds) })
+        (self.stamp, idempotencyKey) = (stamp, plan.idempotencyKey)
     }
 }
 
@@ -163,6 +171,8 @@ public struct MessagePlan: Sendable, Equatable {
 
     /// The recipients.
     public let to: Recipients
+    /// The recipients' names, as the client wrote them or as `*` stands for them.
+    public let names: [String]
     /// The channel, a name that separates message streams.
     public let channel: String
     /// The payload.
@@ -170,58 +180,30 @@ public struct MessagePlan: Sendable, Equatable {
     /// The sender's name, which defaults to the node's name.
     public let from: String
     /// The delivery guarantee.
-    public let delivery: MessageDelivery
+    public var delivery: MessageDelivery
+    /// Whether the client has not asked for the log, which is then only the default.
+    let mayUseLinks: Bool
     /// The ordering guarantee.
     public let ordering: MessageOrdering
-    /// How long delivery is attempted.
-    public let ttl: Instant.TimeAmount
+    /// When the message expires, if the client has said so.
+    public let ttl: Instant.TimeAmount?
     /// The idempotency key, if any.
     public let idempotencyKey: IdempotencyKey?
     /// How long the client waits for the delivery result; nil if it does not wait.
     public let wait: Instant.TimeAmount?
     /// The client's response preferences.
     public let traits: RequestTraits
-    /// The logical timestamps of the send event, set when the message is sent.
-    public internal(set) var stamp = Stamp()
     /// Whether this request repeats an earlier one with the same idempotency key. If so, the message is not
     /// sent again.
     public var isReplay = false
 
-    /// The explicitly named recipients.
-    public var names: [String] {
-        guard case .named(let names) = to else { return [] }
-        return names
-    }
-}
+    /// How long a link tries to deliver the message.
+    package var linkTTL: Instant.TimeAmount { ttl ?? .seconds(3_600) }
 
-extension WritePlan {
-    /// The message that this write stores in the Raft log, if any.
-    public var message: MessagePlan? {
-        guard case .message(let message, _) = responseKind else { return nil }
-        return message
-    }
-
-    /// Whether this write sends a logged message or an atomic broadcast.
-    public var needsSendContext: Bool {
-        switch responseKind {
-        case .message, .announcement: true
-        default: false
-        }
-    }
-
-    /// For a message that goes through the Raft log, sets its logical send timestamps and the metadata
-    /// (`context`) for the nodes that host the recipients' inboxes.
-    public mutating func setSendContext(_ stamp: Stamp, context: [UInt8]) {
-        if case .operation(.coordinate(.announce(var announcement))) = change {
-            announcement.context = context
-            change = .operation(.coordinate(.announce(announcement)))
-        }
-        guard case .message(var message, let names) = responseKind,
-            case .operation(let operation) = change, var send = operation.action as? SendLoggedMessage
-        else { return }
-        message.stamp = stamp
-        send.message.context = context
-        responseKind = .message(message, names)
-        change = .operation(.act(send))
+    /// The message as level 5 sends it by default; nil if it must be logged.
+    package var overLinks: MessagePlan? {
+        var plan: MessagePlan = self
+        if delivery == .logged { plan.delivery = .reliable }
+        return mayUseLinks ? plan : nil
     }
 }

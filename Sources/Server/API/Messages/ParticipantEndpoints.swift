@@ -20,17 +20,22 @@ extension RouteEntry {
             Parameter.routing
         )
         .errors(.participantNotFound),
-        route(.readParticipantState, .get, "/participants/{participant}/state", .read(.participants), [.at])
-            .parameter(.at, .init(.anyText))
-            .errors(.participantNotFound, .stateForgotten),
+        route(
+            .readParticipantState, .get, "/participants/{participant}/state", .read(.participants),
+            Parameter.freshness + [.at]
+        )
+        .parameter(.at, .init(.anyText))
+        .errors(.participantNotFound, .stateForgotten),
         route(
             .writeParticipantState, .put, "/participants/{participant}/state", .acquire(.participants),
-            [.timeout]
+            Parameter.fenced
         )
         .errors(.badJSON, .invalid, .participantNotFound, .quotaExceeded),
         route(
-            .stepParticipant, .post, "/participants/{participant}/step", .acquire(.participants), [.timeout]
+            .stepParticipant, .post, "/participants/{participant}/step", .acquire(.participants),
+            Parameter.fenced
         )
-        .errors(.badJSON, .invalid, .participantNotFound, .messageNotFound, .queueFull, .quotaExceeded),
+        .errors(
+            .badJSON, .invalid, .participantNotFound, .messageNotFound, .queueFull, .quotaExceeded, .txnFailed),
     ]
 }

@@ -51,6 +51,8 @@ public struct BroadcastOutcome: Sendable {
     public var stamp: Stamp
     /// The reason why the message was not sent, if it was not.
     public var rejection: Rejection?
+    /// Whether a uniform broadcast will not be delivered until more voters are reachable.
+    public var awaitsMajority: Bool = false
 
     /// Creates the outcome of a message that was sent.
     public init(id: RequestID, stamp: Stamp) {
@@ -83,7 +85,11 @@ extension HTTPAPI {
             json.field("abstraction", plan.abstraction.rawValue)
             json.field("lamport", outcome.stamp.lamport ?? 0)
             json.field("hlc", outcome.stamp.hybrid?.text ?? "")
+            if outcome.awaitsMajority { json.field("awaits_majority", true) }
             json.endObject()
+        }
+        if outcome.awaitsMajority {
+            response.setField("Parley-Warning", "no node delivers this until a majority of voters is reachable")
         }
         response.setField("Parley-Request-Id", outcome.id.description)
         return response
@@ -112,6 +118,8 @@ extension HTTPAPI {
                     traits: request.traits))
         }
         let announcement = Announcement(sender: sender, channel: channel, body: body)
-        return .write(try write(.operation(.coordinate(.announce(announcement))), .announcement, request))
+        var plan = try write(.operation(.coordinate(.announce(announcement))), .announcement, request)
+        plan.sending = .broadcast
+        return .write(plan)
     }
 }

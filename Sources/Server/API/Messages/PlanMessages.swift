@@ -15,7 +15,7 @@ extension HTTPAPI {
         var fields = MessageFields()
         fields.to = name == "*" ? .all : .named([name])
         fields.body = request.http.body
-        return try plan(try message(fields, request), request)
+        return try plan(fields, request)
     }
 
     /// Parses `POST /messages`, whose JSON body describes the message and its recipients.
@@ -24,36 +24,16 @@ extension HTTPAPI {
         if Self.isList(request.http.body) { return try planMessages(request) }
         var fields = MessageFields()
         try fields.read(request.http.body)
-        return try plan(try message(fields, request), request)
+        return try plan(fields, request)
     }
 
     /// Returns the work for sending a message: a Raft write for `delivery=logged`, and otherwise a direct
     /// send to the recipients' nodes.
-    private func plan(_ message: MessagePlan, _ request: RequestContext) throws(Problem) -> Plan {
-        guard message.delivery == .logged else {
-            try rejectRoutingParameters(request, unless: "delivery=logged", allowsIdempotencyKey: true)
-            return .message(message)
-        }
-        var names: [String]
-        switch message.to {
-        case .all: names = settings.memberNames.filter { $0 != settings.nodeName }
-        case .named(let named): names = named
-        }
-        guard !names.isEmpty else {
-            throw Problem(.badRequest, "there is no other node to send the message to")
-        }
-        let recipients = try names.map { (name) throws(Problem) in
-            let inbox = name.hasPrefix("node:") ? String(name.dropFirst(5)) : name
-            guard Store.Limits.isValidName(inbox) else { throw Self.participantNotFound(name) }
-            return OutgoingMessage.Recipient(inbox: inbox, isNode: settings.memberNames.contains(inbox))
-        }
-        let outgoing = OutgoingMessage(
-            to: recipients, sender: message.from, channel: message.channel, body: message.body,
-            timeToLive: Int64(message.ttl.milliseconds))
-        return .write(
-            try write(
-                .operation(.act(SendLoggedMessage(outgoing))), .message(message, names), request,
-                idempotencyKey: message.idempotencyKey))
+    private func plan(_ fields: MessageFields, _ request: RequestContext) throws(Problem) -> Plan {
+        let message = try message(fields, request, key: try idempotencyKeyHeader(request))
+        if message.delivery == .logged { return try planLogged(message, request) }
+        try rejectRoutingParameters(request, unless: "delivery=logged", allowsIdempotencyKey: true)
+        return .message(message)
     }
 
     /// Rejects parameters and headers, such as `redirect`, that only apply to requests that go through the
@@ -72,7 +52,9 @@ extension HTTPAPI {
     }
 
     /// Builds a message from its body fields, with the query parameters as defaults.
-    func message(_ specified: MessageFields, _ request: RequestContext) throws(Problem) -> MessagePlan {
+    func message(_ specified: MessageFields, _ request: RequestContext, key header: String? = nil)
+        throws(Problem) -> MessagePlan
+    {
         var fields = specified
         guard let to = fields.to else {
             throw Problem.invalid("to", "is missing: a name, a list of names, or \"*\"")
@@ -90,9 +72,12 @@ extension HTTPAPI {
         if fields.key == nil { fields.key = try parameters.text(.key) }
         try check(body, channel: fields.channel, from: fields.from)
         let ordering = fields.ordering ?? .none
-        // Only the Raft log provides causal and total order, so these orderings default to `delivery=logged`.
-        let needsLogOrder = ordering == .causal || ordering == .total
-        let delivery = fields.delivery ?? (needsLogOrder ? .logged : .reliable)
+        let delivery = fields.delivery ?? .logged
+        guard settings.pathPrefix == nil || delivery == .logged && to != .all else {
+            throw Problem(
+                .badRequest,
+                "a namespace has only logged messages to participants: nodes and links belong to default")
+        }
         guard ordering == .none || delivery == .logged || (ordering, delivery) == (.fifo, .reliable) else {
             let needed = ordering == .fifo ? "reliable or logged" : "logged"
             throw Problem(
@@ -101,11 +86,10 @@ extension HTTPAPI {
             )
             .with("parameter", .text(Parameter.ordering.rawValue))
         }
-        let ttl = fields.ttl ?? .seconds(delivery == .logged ? 86_400 : 3_600)
         let maximum: Instant.TimeAmount =
             delivery == .logged
             ? .milliseconds(Int(Store.Limits.messageMilliseconds)) : .seconds(86_400)
-        guard ttl.milliseconds > 0, ttl <= maximum else {
+        if let ttl = fields.ttl, ttl.milliseconds <= 0 || ttl > maximum {
             throw Problem(
                 .badDuration,
                 delivery == .logged
@@ -115,10 +99,13 @@ extension HTTPAPI {
             .with("parameter", .text(Parameter.ttl.rawValue))
         }
         let waits = try parameters.choice(.wait, of: MessageWait.self, expected: "ack")
+        let names: [String] =
+            if case .named(let names) = to { names } else { nodeNames.filter { $0 != settings.nodeName } }
         return MessagePlan(
-            to: to, channel: fields.channel ?? "default", body: body, from: fields.from ?? settings.nodeName,
-            delivery: delivery, ordering: ordering, ttl: ttl,
-            idempotencyKey: try fields.idempotencyKey(header: try idempotencyKeyHeader(request)),
+            to: to, names: names, channel: fields.channel ?? "default", body: body,
+            from: fields.from ?? settings.nodeName, delivery: delivery,
+            mayUseLinks: fields.delivery != .logged && [.none, .fifo].contains(ordering), ordering: ordering,
+            ttl: fields.ttl, idempotencyKey: try fields.idempotencyKey(header: header),
             wait: waits.map { _ in timeout },
             traits: request.traits)
     }
@@ -255,7 +242,7 @@ struct MessageFields {
         try reader.beginArray()
         while try reader.nextElement() {
             let name = try reader.string()
-            if !names.contains(name) { names.append(name) }
+            if !names.contains(where: { HTTPAPI.inbox($0) == HTTPAPI.inbox(name) }) { names.append(name) }
             guard names.count <= 128 else {
                 throw Problem(.badRequest, "a message may have at most 128 recipients")
             }

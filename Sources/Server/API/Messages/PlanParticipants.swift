@@ -1,9 +1,8 @@
 // Requests and responses for participants, which are named client processes.
 
-public import Clocks
-import HTTP
+package import HTTP
 import JSON
-public import Primitives
+import Primitives
 import Store
 
 /// A query for one participant or a page of participants.
@@ -18,29 +17,7 @@ public struct ParticipantQuery: Sendable {
     let link: PageLink
 }
 
-/// The state that a participant has published.
-public struct ParticipantState: Sendable, Equatable {
-    /// The state, as JSON.
-    public var json: [UInt8]
-    /// The time of publication, by the wall clock and the logical clocks.
-    public var time: WallTime, stamp: Stamp
-
-    package init(json: [UInt8], time: WallTime, stamp: Stamp) {
-        self.json = json
-        self.time = time
-        self.stamp = stamp
-    }
-}
-
-/// The reasons why a participant's state at a given time is unavailable.
-public enum PastStateError: Error, Sendable, Equatable {
-    /// The time is too far in the future.
-    case ahead(ClockError)
-    /// The requested time is too old: this node retains only the states published since `since`.
-    case evicted(since: HybridTime)
-}
-
-/// The node that hosts a participant's inbox and state.
+/// The node that serves an inbox, or the state of a node.
 public enum ParticipantLocation: Sendable, Equatable {
     /// This node.
     case local
@@ -51,11 +28,8 @@ public enum ParticipantLocation: Sendable, Equatable {
 }
 
 extension HTTPAPI {
-    /// The maximum size of a participant's published state, in bytes.
-    static let maxStateBytes = 64 << 10
-
     /// Parses `PUT /participants/{participant}`. If the participant is new or is moving, the node that
-    /// receives the request will host its inbox and state.
+    /// receives the request becomes its home.
     func planRegisterParticipant(_ request: RequestContext) throws(Problem) -> Plan {
         let name = try participantName(request)
         guard !name.hasPrefix("node:"), name != "*", !settings.memberNames.contains(name) else {
@@ -86,55 +60,6 @@ extension HTTPAPI {
             ReadPlan(
                 target: .participants(query), freshness: try freshness(parameters), wait: nil,
                 traits: request.traits))
-    }
-
-    /// Parses `GET` and `PUT /participants/{participant}/state`.
-    func stateView(_ route: RouteID, _ request: RequestContext) throws(Problem) -> LocalPlan.View {
-        let name = try participantName(request)
-        guard route == .writeParticipantState else {
-            return .participantState(name, at: try hybridTime(request.parameters))
-        }
-        try expectJSON(request.http)
-        let body = request.http.body
-        guard body.count <= Self.maxStateBytes else { throw Self.stateTooLarge(body.count) }
-        do {
-            var reader = try JSONReader(body)
-            try reader.skip()
-            try reader.finish()
-        } catch { throw Problem(reading: error, in: body) }
-        return .publishState(name, body)
-    }
-
-    /// Parses the `at` parameter as a hybrid logical clock time. A plain timestamp means the end of its
-    /// millisecond.
-    private func hybridTime(_ parameters: Parameters) throws(Problem) -> HybridTime? {
-        guard let text = parameters[.at] else { return nil }
-        if let time = HybridTime(text) ?? parseTimestamp(text).map({ HybridTime($0, .max) }) { return time }
-        throw Problem(
-            .badRequest,
-            "at must be a hybrid time such as 2026-11-22T10:52:33.120Z/0003, with or without the "
-                + "counter, not '\(readable(text))'"
-        ).with("parameter", .text(Parameter.at.rawValue))
-    }
-
-    static func problem(_ error: PastStateError, of name: String) -> Problem {
-        switch error {
-        case .ahead(let rejection): problem(rejection).with("parameter", .text(Parameter.at.rawValue))
-        case .evicted(let since):
-            Problem(
-                .stateForgotten,
-                """
-                the node that hosts the participant '\(readable(name.utf8))' has no states from before \
-                \(since.text)
-                """
-            ).with("since", .text(since.text))
-        }
-    }
-
-    static func stateTooLarge(_ count: Int) -> Problem {
-        Problem(
-            .contentTooLarge,
-            "a participant's state must be at most \(maxStateBytes) bytes; this one has \(count)")
     }
 
     func participantName(_ request: RequestContext) throws(Problem) -> String {
@@ -231,7 +156,7 @@ extension HTTPAPI {
 
     /// Returns a redirect if another node hosts the participant, an error if none does, and nil if this node
     /// does.
-    func render(
+    package func render(
         location: ParticipantLocation, of plan: LocalPlan, context: ResponseContext
     ) -> HTTP.Response? {
         guard let name = plan.view.participant else { return nil }
@@ -252,26 +177,14 @@ extension HTTPAPI {
             return response
         }
     }
-
-    func write(_ state: ParticipantState?, of name: String, to json: inout JSONWriter) {
-        json.field("participant", name)
-        json.field("home", settings.nodeName)
-        json.name("state")
-        guard let state else { return json.null() }
-        json.raw(state.json)
-        json.field("time", state.time.rfc3339)
-        if let lamport = state.stamp.lamport { json.field("lamport", lamport) }
-        if let hybrid = state.stamp.hybrid { json.field("hlc", hybrid.text) }
-    }
 }
 
 extension LocalPlan.View {
-    /// The participant whose hosting node must serve the request; nil if any node can serve it.
+    /// The participant or node that the request concerns.
     public var participant: String? {
         switch self {
         case .inbox(let query): query.participant
-        case .acknowledge(let name, _, _), .participantState(let name, _), .publishState(let name, _): name
-        case .step(let step): step.participant
+        case .acknowledge(let acknowledgement): acknowledgement.participant
         case .state(let node): node
         default: nil
         }

@@ -1,154 +1,91 @@
-// Participant steps. In one step, a participant (a named client process) atomically consumes messages,
-// publishes its state and sends messages.
+// Participant steps. In one transaction, a participant consumes messages, publishes its state, sends messages
+// and writes keys.
 
-public import Clocks
+import Clocks
 import HTTP
 import JSON
-public import Primitives
+import Primitives
 import Store
-
-/// One atomic step of a participant in a distributed algorithm.
-public struct ParticipantStep: Sendable, Equatable {
-    /// The participant that takes the step.
-    public let participant: String
-    /// The messages to remove from the participant's inbox.
-    public let consumedIDs: [RequestID]
-    /// The participant's new state, as JSON; nil keeps the current state.
-    public let state: [UInt8]?
-    /// The messages to send. Each uses reliable delivery and has one recipient.
-    public let messages: [MessagePlan]
-}
-
-/// The result of a step.
-public struct StepOutcome: Sendable, Equatable {
-    /// The IDs of the sent messages, in order.
-    public var sent: [RequestID] = []
-    /// The number of consumed messages.
-    public var consumedCount = 0
-    /// The step's logical timestamps, which its state and messages also carry.
-    public var stamp = Stamp()
-
-    /// Creates an empty outcome.
-    public init() {}
-}
-
-/// The reasons why a step is rejected.
-public enum StepError: Error, Sendable, Equatable {
-    /// The message is not in the inbox.
-    case noMessage(RequestID)
-    /// The message to consume is stored in the Raft log. A step changes only in-memory state, so it cannot
-    /// consume that message atomically.
-    case logged(RequestID)
-    /// No participant or node has this name.
-    case noRecipient(String)
-    /// The recipient's backlog is full.
-    case full(String)
-    /// This node has reached its memory limit for states and inboxes.
-    case memoryLimitReached
-}
-
-extension LocalPlan.View {
-    /// The participants whose hosting nodes must be looked up before the request runs.
-    public var names: [String] {
-        if case .step(let step) = self { return [step.participant] + step.messages.flatMap(\.names) }
-        return participant.map { [$0] } ?? []
-    }
-}
 
 extension HTTPAPI {
     /// The maximum number of messages that one participant step sends, and their maximum total size in bytes.
-    private static let maxStepMessages = 64, maxStepMessageBytes = 512 << 10
+    private static let maxStepMessages: Int = 64
+    private static let maxStepMessageBytes: Int = 512 << 10
 
     /// Parses `POST /participants/{participant}/step`.
-    func stepView(_ request: RequestContext) throws(Problem) -> LocalPlan.View {
-        let name = try participantName(request)
+    func planStep(_ request: RequestContext) throws(Problem) -> Plan {
+        let name: String = try participantName(request)
         try expectJSON(request.http)
-        var fields = StepFields()
-        try fields.read(request.http.body)
+        var fields: StepFields = StepFields()
+        var transaction: Transaction = try TransactionReader.read(request.http.body, limits: settings.limits) {
+            try fields.read(&$0)
+        }
         guard fields.messages.count <= Self.maxStepMessages else {
             throw Problem.invalid("send", "may have at most \(Self.maxStepMessages) messages")
         }
-        let messages = try fields.messages.map { (specified) throws(Problem) in
-            guard specified.from == nil else {
-                throw Problem.invalid(
-                    "send.from", "cannot be set: the sender is the participant that takes the step")
-            }
-            guard specified.key == nil else {
-                throw Problem.invalid("send.key", "is for POST /messages, not for steps")
-            }
-            var specified = specified
-            specified.from = name
-            let message = try message(specified, request)
-            guard message.delivery == .reliable else {
-                throw Problem.invalid("send.delivery", "must be reliable in a step")
-            }
-            guard message.names.count == 1 else {
-                throw Problem.invalid("send.to", "must be a single name in a step")
-            }
-            return message
+        let messages: [MessagePlan] = try fields.messages.map { specified throws(Problem) in
+            try stepMessage(specified, from: name, request)
         }
         guard messages.reduce(0, { $0 + $1.body.count }) <= Self.maxStepMessageBytes else {
             throw Problem(
                 .contentTooLarge,
                 "the messages of a step must total at most \(Self.maxStepMessageBytes) bytes")
         }
-        return .step(
-            ParticipantStep(
-                participant: name, consumedIDs: fields.consumedIDs, state: fields.state, messages: messages))
+        var step: ParticipantStep = fields.step
+        step.participant = recipient(name)
+        step.messages = try messages.map { message throws(Problem) in try outgoing(message) }
+        transaction.participantStep = step
+        return try plan(transaction, .step(messages), request)
     }
 
-    func render(
-        _ step: ParticipantStep, _ result: Result<StepOutcome, StepError>?, depth: Int,
-        traits: RequestTraits, context: ResponseContext
-    ) -> HTTP.Response {
-        switch result {
-        case .failure(let rejection):
-            return problem(Self.problem(rejection, step), traits: traits, context: context)
-        case .success(let outcome):
-            return json(revision: context.revision, traits: traits, context: context) { json in
-                json.beginObject()
-                json.field("participant", step.participant)
-                json.field("home", settings.nodeName)
-                json.field("taken", outcome.consumedCount)
-                json.field("depth", depth)
-                json.name("sent")
-                json.beginArray()
-                for (message, id) in zip(step.messages, outcome.sent) {
-                    json.beginObject()
-                    json.field("id", id.description)
-                    json.field("to", message.names.joined())
-                    json.endObject()
-                }
-                json.endArray()
-                write(outcome.stamp, to: &json)
-                json.endObject()
-            }
-        case nil:
-            preconditionFailure("a response was rendered for a participant step that was never attempted")
-        }
+    func plan(_ transaction: Transaction, _ sending: WritePlan.Sending, _ request: RequestContext)
+        throws(Problem) -> Plan
+    {
+        var plan: WritePlan = try write(
+            .operation(.transaction(transaction)), .transaction(transaction), request)
+        plan.sending = sending
+        return .write(tracing(plan, request))
     }
 
-    private static func problem(_ rejection: StepError, _ step: ParticipantStep) -> Problem {
-        switch rejection {
-        case .noMessage(let id):
-            Problem(
-                .messageNotFound,
-                """
-                message \(id) is not in the inbox of '\(readable(step.participant.utf8))'; nothing was \
-                changed
-                """
-            ).with("id", .text(id.description))
-        case .logged(let id):
-            Problem(
-                .badRequest,
-                "message \(id) is stored in the Raft log, and a step only consumes in-memory messages; "
-                    + "use POST /inbox/{participant}/ack"
-            ).with("id", .text(id.description))
-        case .noRecipient(let name): participantNotFound(name)
-        case .full(let name): inboxFull(name)
-        case .memoryLimitReached:
-            Problem(.quotaExceeded, "this node has reached its memory limit for states and messages")
+    private func stepMessage(_ specified: MessageFields, from name: String, _ request: RequestContext)
+        throws(Problem) -> MessagePlan
+    {
+        guard specified.from == nil else {
+            throw Problem.invalid(
+                "send.from", "cannot be set: the sender is the participant that takes the step")
         }
+        guard specified.key == nil else {
+            throw Problem.invalid("send.key", "is for POST /messages; give the step an Idempotency-Key")
+        }
+        guard [nil, .logged, .reliable].contains(specified.delivery) else {
+            throw Problem.invalid("send.delivery", "cannot be weaker than reliable: a step's messages are logged")
+        }
+        var specified: MessageFields = specified
+        (specified.from, specified.delivery) = (name, .logged)
+        let message: MessagePlan = try message(specified, request)
+        guard message.to != .all, message.names.count == 1 else {
+            throw Problem.invalid("send.to", "must be a single name in a step")
+        }
+        return message
+    }
+
+    func write(
+        _ step: ParticipantStep, _ sent: SentMessages, to names: [String], to json: inout JSONWriter
+    ) {
+        json.field("participant", step.participant.inbox)
+        json.field("home", sent.home)
+        json.field("taken", Set(step.consumed).count)
+        json.field("depth", sent.depth)
+        json.name("sent")
+        json.beginArray()
+        for (name, message) in zip(names, sent.messages) {
+            json.beginObject()
+            json.field("id", message.id.description)
+            json.field("to", name)
+            json.endObject()
+        }
+        json.endArray()
+        write(Stamp(leading: sent.stamp), to: &json)
     }
 
     /// Writes the logical timestamps that are set.
@@ -165,49 +102,45 @@ extension HTTPAPI {
 
 /// The JSON fields of a step.
 private struct StepFields {
-    var consumedIDs: [RequestID] = []
-    var state: [UInt8]?
+    private static let names: [String] = ["take", "state", "send", "if", "then"]
+    private static let maxConsumed: Int = 1_000
+
+    var step: ParticipantStep = ParticipantStep()
     var messages: [MessageFields] = []
 
-    private static let names = ["take", "state", "send"]
-
-    mutating func read(_ json: [UInt8]) throws(Problem) {
-        do {
-            var reader = try JSONReader(json)
-            try reader.beginObject()
-            while let name = try reader.nextField(keeping: "state") {
-                switch name {
-                case "take":
-                    try reader.beginArray()
-                    while try reader.nextElement() { try addConsumedID(reader.string()) }
-                case "state": state = try Self.state(&reader)
-                case "send":
-                    try reader.beginArray()
-                    while try reader.nextElement() {
-                        var message = MessageFields()
-                        try message.read(&reader, under: "send[\(messages.count)].")
-                        messages.append(message)
-                    }
-                default: throw Problem.unknownMember(name, among: Self.names)
+    /// Returns the transaction, whose last operation stands for the step.
+    mutating func read(_ parser: inout TransactionReader) throws -> Transaction {
+        var transaction: Transaction = Transaction(then: [])
+        try parser.reader.beginObject()
+        while let name = try parser.reader.nextField(keeping: "state") {
+            switch name {
+            case "take":
+                try parser.reader.beginArray()
+                while try parser.reader.nextElement() { try addConsumedID(parser.reader.string()) }
+            case "state": step.state = try HTTPAPI.state(&parser.reader)
+            case "send":
+                try parser.reader.beginArray()
+                while try parser.reader.nextElement() {
+                    var message: MessageFields = MessageFields()
+                    try message.read(&parser.reader, under: "send[\(messages.count)].")
+                    messages.append(message)
                 }
+            case "if": transaction.conditions = try parser.conditions(name)
+            case "then": transaction.then = try parser.steps(name)
+            default: throw Problem.unknownMember(name, among: Self.names)
             }
-            try reader.finish()
-        } catch { throw Problem(reading: error, in: json) }
+        }
+        transaction.then.append(.participant(step))
+        return transaction
     }
 
     private mutating func addConsumedID(_ text: String) throws(Problem) {
         guard let id = RequestID(text) else {
             throw Problem.invalid("take", "must contain message ids, not '\(readable(text.utf8))'")
         }
-        guard consumedIDs.count < 1_000 else {
-            throw Problem.invalid("take", "may have at most 1000 messages")
+        guard step.consumed.count < Self.maxConsumed else {
+            throw Problem.invalid("take", "may have at most \(Self.maxConsumed) messages")
         }
-        consumedIDs.append(id)
-    }
-
-    private static func state(_ reader: inout JSONReader) throws -> [UInt8] {
-        let state = try reader.raw()
-        guard state.count <= HTTPAPI.maxStateBytes else { throw HTTPAPI.stateTooLarge(state.count) }
-        return state
+        step.consumed.append(id)
     }
 }

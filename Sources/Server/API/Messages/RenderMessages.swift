@@ -4,8 +4,7 @@ import Clocks
 public import HTTP
 import JSON
 public import Primitives
-public import Store
-public import WatchProtocol
+import Store
 
 extension HTTPAPI {
     /// Renders the response to a send: 202 if any recipient can get the message, otherwise the first
@@ -42,44 +41,6 @@ extension HTTPAPI {
         Problem(.queueFull, "the inbox or send queue for '\(readable(name.utf8))' is full")
     }
 
-    /// Returns the delivery status of a message that was stored in the Raft log; nil if its command was
-    /// rejected.
-    public func record(
-        of plan: WritePlan, id: RequestID, outcome: Store.Outcome, at time: WallTime
-    ) -> (record: MessageRecord, deliveries: [LoggedDelivery])? {
-        guard case .message(let message, let names) = plan.responseKind,
-            case .coordinated(.participant(.sent(let deliveries))) = outcome
-        else { return nil }
-        let until = WallTime(milliseconds: time.milliseconds + Int64(message.ttl.milliseconds))
-        var record = MessageRecord(
-            id: id, delivery: .logged, ordering: message.ordering, channel: message.channel,
-            from: message.from, sent: time, until: until)
-        record.stamp = message.stamp
-        record.idempotencyKey = message.idempotencyKey
-        for (name, delivery) in zip(names, deliveries) {
-            let state: MessageRecord.State =
-                switch delivery {
-                case .stored: .delivered
-                case .unknown: .unknown
-                case .inboxFull: .refused
-                }
-            var recipient = MessageRecord.Recipient(name: name, node: nil, state: state)
-            recipient.step(to: state, at: time)
-            record.recipients.append(recipient)
-        }
-        return (record, deliveries)
-    }
-
-    /// Renders the response to sending a message through the Raft log (`delivery=logged`).
-    func render(
-        sent outcome: Store.Outcome, plan: WritePlan, context: ResponseContext
-    ) -> HTTP.Response? {
-        guard case .message(let message, _) = plan.responseKind, let id = context.requestID,
-            let (record, _) = record(of: plan, id: id, outcome: outcome, at: WallTime(milliseconds: 0))
-        else { return nil }
-        return render(message: message, record: record, context: context)
-    }
-
     /// Renders the response to a send with `wait=ack`. The status is 202 if any recipient's result is still
     /// pending.
     public func render(
@@ -107,7 +68,7 @@ extension HTTPAPI {
             json.field("delivery", record.delivery.rawValue)
             json.field("ordering", record.ordering.rawValue)
             json.field("sent", record.sent.rfc3339)
-            json.field("until", record.until.rfc3339)
+            if let until = record.until { json.field("until", until.rfc3339) }
             Self.write(clocksOf: record, to: &json)
             if let key = record.idempotencyKey?.key { json.field("key", key) }
             Self.write(record.recipients, to: &json)
@@ -140,41 +101,6 @@ extension HTTPAPI {
         json.beginObject()
         for recipient in recipients { json.field(recipient.name, recipient.state.rawValue) }
         json.endObject()
-    }
-
-    // MARK: Inboxes
-
-    func write(_ item: NodeStatus.InboxItem, to json: inout JSONWriter) {
-        json.field("id", item.id)
-        json.field("from", item.from)
-        json.field("channel", item.channel)
-        json.bytesField("body", item.body)
-        json.field("time", item.time.rfc3339)
-        if let order = item.order { json.field("order", order) }
-        json.field("attempt", item.attempt)
-        if item.isDuplicate { json.field("duplicate", true) }
-        write(item.stamp, to: &json)
-        guard let trace = item.trace else { return }
-        json.field("traceparent", trace.traceparent)
-        if !trace.state.isEmpty { json.field("tracestate", trace.state) }
-    }
-
-    /// Returns the response head of an inbox stream.
-    public func inboxStream(
-        _ stream: InboxStream, traits: RequestTraits, context: ResponseContext
-    ) -> HTTP.Response {
-        streamHead(stream.format, revision: context.revision, traits: traits, context: context)
-    }
-
-    /// Renders an inbox message as a stream item. The item has no event `id:` for resuming, because
-    /// unacknowledged messages are redelivered anyway.
-    public func line(of item: NodeStatus.InboxItem, _ format: WatchFormat) -> [UInt8] {
-        watchLine("message", format) { write(item, to: &$0) }
-    }
-
-    /// Renders the last item of a stream whose participant was removed or moved to another node.
-    public func inboxGone(_ name: String, _ format: WatchFormat, context: ResponseContext) -> [UInt8] {
-        line(Self.participantNotFound(name), format, context: context)
     }
 
     /// Renders the error for a message that is too large for its delivery guarantee.

@@ -19,6 +19,7 @@ package enum RouteScope: Sendable, Equatable {
         "kv", "txn", "watch", "diff", "compact", "compaction", "requests", "leases", "locks", "elections",
         "semaphores", "queues", "barriers", "groups", "tasks", "workers", "schedules", "jobs", "snapshots",
         "cluster", "leader", "raft", "transitions", "verify", "services", "discovery", "topics",
+        "messages", "inbox", "participants",
     ]
 
     /// `path` is the path within the namespace.
@@ -45,8 +46,8 @@ package enum RouteScope: Sendable, Equatable {
             case "auth":
                 ["quotas", "owners", "check", "whoami"].contains(segments.dropFirst().first)
                     ? .namespace : .cluster
-            case "", "messages", "inbox", "participants", "broadcast", "events", "state", "peer", "api", "ui":
-                .unsupported
+            case "state" where segments.dropFirst() == ["snapshot"]: .namespace
+            case "", "broadcast", "events", "state", "peer", "api", "ui": .unsupported
             // The namespace's own error shows the right call, which must stay in the namespace.
             case let first where GuessRule.foreignRoots.contains(first): .namespace
             default: .cluster
@@ -115,6 +116,7 @@ extension HTTPAPI {
             return false
         }
         return pattern.hasPrefix("/watch") || pattern.hasSuffix("/watch") || pattern == "/transitions"
+            || pattern.hasSuffix("/stream")
     }
 
     /// Redirects a request to the first of a namespace's replicas. `request` has the path within the

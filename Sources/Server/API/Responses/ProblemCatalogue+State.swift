@@ -229,9 +229,8 @@ extension ProblemCode {
             .stateForgotten, "state_forgotten", 410, "State forgotten",
             cause:
                 """
-                The participant's state at that time is no longer stored. The node that hosts a participant \
-                keeps only its 100 newest states, and none from before the node restarted or began to host \
-                it.
+                The participant's state at that time is no longer stored. Only the 100 newest states are \
+                kept, and none from before the participant registered.
                 """,
             remedy: "Read all participants at or after the time in the response field since.",
             example: "curl '$P/participants/a/state?at=2026-01-01T00:00:00Z'"),

@@ -1,10 +1,10 @@
 // Errors of coordination commands: leases, locks, queues and all other state besides keys.
 
-import Store
+package import Store
 
 extension HTTPAPI {
     /// Converts a rejected coordination command to an HTTP error (`Problem`).
-    static func problem(_ rejection: CoordinationRejection) -> Problem {
+    package static func problem(_ rejection: CoordinationRejection) -> Problem {
         switch rejection {
         case .leaseNotFound(let id):
             Problem(.leaseNotFound, "there is no lease '\(id)'").with("lease", .text(id))
@@ -18,6 +18,7 @@ extension HTTPAPI {
         case .task(let rejection): problem(rejection)
         case .job(let rejection): problem(rejection)
         case .participant(let rejection): problem(rejection)
+        case .inbox(let rejection): problem(rejection)
         case .group(let rejection): problem(rejection)
         case .member(let rejection): problem(rejection)
         case .namespace(let rejection): problem(rejection)

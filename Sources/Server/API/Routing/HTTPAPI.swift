@@ -342,10 +342,13 @@ public struct HTTPAPI: Sendable {
         case .listFaults, .setLinkFault, .partition, .pauseNode, .slowDisk, .healFaults, .healFault:
             return .fault(try planFault(route, requestContext))
         case .state: return try planState(requestContext)
-        case .stepParticipant, .snapshotState: return .local(try planLocal(route, requestContext))
+        case .readParticipantState: return try planStateRead(requestContext)
+        case .writeParticipantState: return try planStateWrite(requestContext)
+        case .stepParticipant: return try planStep(requestContext)
+        case .snapshotState: return try planSnapshot(requestContext)
         case .doctor, .gossip, .detector, .clock, .clockNow, .clockSkew, .tickClock, .observeClock,
             .readInbox,
-            .streamInbox, .acknowledgeInbox, .readParticipantState, .writeParticipantState, .cluster,
+            .streamInbox, .acknowledgeInbox, .cluster,
             .members, .member, .leader, .raft, .raftLog, .raftTransitions, .livez, .livezCheck, .readyz,
             .readyzCheck, .startupz, .startupzCheck, .health, .metrics, .metricsHistory, .clusterMetrics:
             return .local(try planLocal(route, requestContext))

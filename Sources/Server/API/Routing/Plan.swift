@@ -314,15 +314,7 @@ public struct LocalPlan: Sendable {
         /// The messages in a participant's inbox.
         case inbox(InboxQuery)
         /// Removes messages from an inbox.
-        case acknowledge(participant: String, id: String, andAllBefore: Bool)
-        /// A participant's published state, now or at the given time.
-        case participantState(String, at: HybridTime?)
-        /// Publishes a participant's state, as JSON.
-        case publishState(String, [UInt8])
-        /// Performs a participant's atomic step: consumes messages, publishes its state and sends messages.
-        case step(ParticipantStep)
-        /// A consistent global snapshot of all participants' states and in-flight messages.
-        case snapshot
+        case acknowledge(InboxAcknowledgement)
         /// Backups of the replicated state.
         case backup(BackupQuery)
     }
@@ -382,6 +374,18 @@ public struct InboxQuery: Sendable, Equatable {
     public var consumes: Bool
     /// If set, new messages are streamed as they arrive.
     public var stream: InboxStream?
+}
+
+/// A request to consume messages.
+public struct InboxAcknowledgement: Sendable, Equatable {
+    /// The inbox's owner.
+    public let participant: String
+    /// The message; nil if the client's text is no ID.
+    public let id: RequestID?
+    /// Whether the earlier messages of its channel are consumed too.
+    public let includesEarlier: Bool
+    /// If set, a message of another channel is not consumed.
+    public let channel: String?
 }
 
 /// The options of an inbox stream.

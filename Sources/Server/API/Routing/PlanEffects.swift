@@ -6,8 +6,8 @@ extension Plan {
     package var hasSideEffects: Bool {
         switch self {
         case .response, .read, .messageRecord, .transitions, .audit: false
-        case .write, .importLines, .transfer, .message, .messages, .broadcast, .secret, .restore, .deferred:
-            true
+        case .write(let plan): if case .pastState = plan.sending { false } else { true }
+        case .importLines, .transfer, .message, .messages, .broadcast, .secret, .restore, .deferred: true
         case .local(let plan): plan.view.hasSideEffects
         case .join(let plan): !plan.isRead
         case .fault(let plan): plan.action != .list
@@ -38,13 +38,13 @@ extension LocalPlan.View {
     fileprivate var hasSideEffects: Bool {
         switch self {
         case .state, .gossip, .detector, .doctor, .cluster, .members, .member, .leader, .raft, .raftLog,
-            .transitions, .probe, .health, .metrics, .metricsHistory, .participantState, .clock(.read),
+            .transitions, .probe, .health, .metrics, .metricsHistory, .clock(.read),
             .clock(.now), .clusterMetrics,
             .clock(.skew), .stopCheck, .namespaces, .top, .backup(.list), .backup(.fetch(.some, _)):
             false
         // Reading an inbox has a side effect even if it acknowledges nothing: it increments the messages'
         // delivery counts.
-        case .inbox, .acknowledge, .publishState, .step, .snapshot, .clock(.tick), .clock(.observe): true
+        case .inbox, .acknowledge, .clock(.tick), .clock(.observe): true
         // These requests have side effects: they write a checkpoint, or make every node hash its state.
         case .backup(.create), .backup(.fetch(.none, _)), .verify: true
         }
@@ -56,7 +56,7 @@ extension LocalPlan.View {
             .transitions, .probe, .health, .metrics, .metricsHistory, .clock(.read), .clock(.now),
             .clock(.skew), .clusterMetrics:
             true
-        case .raftLog, .participantState, .backup, .inbox, .acknowledge, .publishState, .step, .snapshot,
+        case .raftLog, .backup, .inbox, .acknowledge,
             .clock(.tick), .clock(.observe), .stopCheck, .namespaces, .top:
             false
         }

@@ -121,7 +121,7 @@ extension HTTPAPI {
         }
         guard route.method != .get else { return }
         switch route.id {
-        case .publishEvent, .acknowledgeInbox, .writeParticipantState, .stepParticipant, .snapshotState,
+        case .publishEvent, .acknowledgeInbox, .snapshotState,
             .transferLeadership, .tickClock, .observeClock, .compareClocks, .setLinkFault, .partition,
             .pauseNode, .slowDisk, .healFaults, .healFault:
             guard request.field("idempotency-key") == nil else {

@@ -28,9 +28,6 @@ public struct WritePlan: Sendable {
         indirect case task(TaskRequestInfo)
         indirect case job(JobRequestInfo)
         case participant
-        /// A message that is stored in the Raft log, with the recipients' names as the client wrote them.
-        /// Boxed so that other writes stay small.
-        indirect case message(MessagePlan, [String])
     }
 
     /// The header or parameter that specified the write's condition.
@@ -64,6 +61,7 @@ public struct WritePlan: Sendable {
     var trace: TraceContext?
     /// The setting that a PUT or PATCH writes.
     package var setting: Setting?
+    package var sending: Sending?
 
     /// Returns the operation to commit. `revision` is this node's current revision, from which a "keep N
     /// revisions" compaction computes its target.

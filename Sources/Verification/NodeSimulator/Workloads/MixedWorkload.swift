@@ -57,12 +57,13 @@ final class MixedWorkload: Workload {
         POST /groups/g/join?worker=w
         PUT /participants/p?ttl=1h
         POST /messages/p message
-        POST /messages/n2?ordering=fifo message
+        POST /messages/p?delivery=reliable&ordering=fifo message
         POST /messages/n1?delivery=logged message
         POST /broadcast?abstraction=causal message
         POST /broadcast?abstraction=atomic message
         GET /inbox/p?wait=1s&ack=auto
-        GET /inbox/n1?wait=1s&ack=auto
+        GET /inbox/n1?wait=1s&ack=auto&channel=default
+        GET /inbox/p/stream?wait=1s&ack=auto
         POST /events/topic event
         GET /events?topic=topic&wait=300ms
         POST /state/snapshot

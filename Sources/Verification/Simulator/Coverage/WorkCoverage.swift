@@ -77,7 +77,7 @@ final class WorkCoverage: SimulationEventListener {
             guard let keyspace = observations.source?.keyspace(of: node) else { return }
             coverage.hit(.taskClaimedAfterStart, if: keyspace.taskCounts[.claimed] > 0)
             coverage.hit(.membersAfterStart, if: !keyspace.groupMembers(of: CoordinationClient.group).isEmpty)
-            let hasMessages = CoordinationClient.inboxes.contains { keyspace.loggedCount(in: $0) > 0 }
+            let hasMessages = CoordinationClient.inboxes.contains { keyspace.depth(of: .init(inbox: $0, isNode: false)) > 0 }
             coverage.hit(.loggedAfterStart, if: hasMessages)
         default: break
         }
@@ -164,8 +164,8 @@ final class WorkCoverage: SimulationEventListener {
         switch (action, outcome) {
         case (let complete as CompletePart, _): record(at: complete.id, outcome, ghost)
         case (let acknowledge as AcknowledgeInbox, .coordinated):
-            coverage.hit(.loggedTakenTwice, if: acknowledge.numbers.contains { taken.contains($0) })
-            taken.formUnion(acknowledge.numbers)
+            coverage.hit(.loggedTakenTwice, if: acknowledge.offsets.contains { taken.contains($0) })
+            taken.formUnion(acknowledge.offsets)
         case (is SendLoggedMessage, .coordinated(.participant(.sent(let deliveries)))):
             coverage.hit(.loggedForOneOfTwo, if: deliveries.contains(.unknown))
         case (let complete as CompleteTask, .rejected(.coordination(.task(.notHolder)))):

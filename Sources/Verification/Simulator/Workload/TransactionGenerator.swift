@@ -164,7 +164,7 @@ extension Transaction.Step {
         switch self {
         case .put(let key, _, _), .delete(let key, _), .increment(let key, _), .leasedPut(let key, _, _, _):
             key
-        case .deleteRange, .get, .list, .transaction, .enqueue, .acknowledge, .topic: nil
+        case .deleteRange, .get, .list, .transaction, .enqueue, .acknowledge, .topic, .participant: nil
         }
     }
 }

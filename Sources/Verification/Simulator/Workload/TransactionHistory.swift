@@ -61,7 +61,7 @@ extension Transaction.Step {
         case .get(let key): .get(key)
         case .list(let range, let limit): .list(range.recorded, limit: limit)
         case .transaction(let nested): .transaction(nested.recorded)
-        case .enqueue, .acknowledge, .topic, .leasedPut:
+        case .enqueue, .acknowledge, .topic, .participant, .leasedPut:
             preconditionFailure(
                 "this transaction step cannot be recorded for the linearizability check: \(self)")
         }
@@ -81,7 +81,7 @@ extension TransactionRejection {
         case .conditionsFailed(let failed): .conditions(failed.map(\.recorded))
         case .step(let index, .notAnInteger): .step(at: index, .notAnInteger)
         case .step(let index, .overflow): .step(at: index, .overflow)
-        case .step(_, .queue), .step(_, .topic), .step(_, .full), .step(_, .leaseNotFound),
+        case .step(_, .queue), .step(_, .topic), .step(_, .inbox), .step(_, .full), .step(_, .leaseNotFound),
             .step(_, .lockedBySession):
             preconditionFailure(
                 "this transaction rejection cannot be recorded for the linearizability check: \(self)")

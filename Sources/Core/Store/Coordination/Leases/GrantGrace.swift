@@ -58,7 +58,7 @@ extension Coordination {
             else { return false }
             return true
         case .sweep, .lockWait, .lockDelay, .keyLockDelay, .outcomes, .queue, .barrier, .task, .schedules,
-            .job, .message, .sequence, .restoreDelay, .deletedLocks:
+            .job, .message, .sequence, .inbox, .restoreDelay, .deletedLocks:
             return false
         }
     }

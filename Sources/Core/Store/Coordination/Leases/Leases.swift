@@ -216,7 +216,7 @@ extension Coordination {
         case .barrierMember: endBarrierHold(row)
         case .lockHolder, .lockWaiter: endLockHold(row, delay: delay)
         case .worker: endWorker(row, at: time)
-        case .participant: removeParticipant(row)
+        case .participant: removeParticipant(row, at: time)
         case .groupMember, .fencedMember: removeGroupMember(row)
         default:
             preconditionFailure(

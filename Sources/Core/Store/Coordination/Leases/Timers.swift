@@ -31,6 +31,7 @@ enum TimerTarget: Equatable, Sendable {
     /// A queue timer.
     case queue(QueueTimer)
     case sequence(SequenceTimer)
+    case inbox(InboxTimer)
     /// A barrier timer.
     case barrier(BarrierTimer)
     /// A task timer.
@@ -79,6 +80,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case 100...109: target = .job(try JobTimer(code, reading: &reader))
         case 81: target = .message(try reader.varint(), inbox: try reader.string())
         case SequenceTimer.codes: target = .sequence(try SequenceTimer(code, reading: &reader))
+        case InboxTimer.codes: target = .inbox(try InboxTimer(code, reading: &reader))
         case 90: target = .revocation(RowKey(bytes: [UInt8](try reader.sized())))
         default: throw .malformed
         }
@@ -99,6 +101,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case .outcomes: writer.byte(40)
         case .queue(let timer): timer.encode(into: &writer)
         case .sequence(let timer): timer.encode(into: &writer)
+        case .inbox(let timer): timer.encode(into: &writer)
         case .barrier(let timer): timer.encode(into: &writer)
         case .task(let timer): timer.encode(into: &writer)
         case .schedules: writer.byte(65)

@@ -1,11 +1,6 @@
 package import Primitives
 
-/// A message that is broadcast to all nodes in log order and does not change the store: total order broadcast
-/// (Cachin, Guerraoui and Rodrigues, section 6.1) on top of the replicated log.
-///
-/// Each node delivers the message when it applies the log entry, so all nodes deliver announcements in the
-/// same order. A node misses the entries that were applied before its process started, or that reached it
-/// only as part of a snapshot.
+/// The command for an atomic broadcast. See `AtomicBroadcasts`.
 public struct Announcement: Sendable, Equatable {
     /// The sender's name.
     public var sender: String
@@ -13,7 +8,7 @@ public struct Announcement: Sendable, Equatable {
     public var channel: String
     /// The payload.
     public var body: [UInt8]
-    /// Metadata for the receiving nodes, like ``LoggedMessage/context``. Empty in old entries.
+    /// Begins with the sender's logical timestamps. Empty in old entries.
     public var context: [UInt8] = []
 
     /// Creates an announcement. The body is limited to ``Limits/valueBytes`` bytes.
@@ -38,12 +33,5 @@ public struct Announcement: Sendable, Equatable {
         guard hasContext else { return }
         context = [UInt8](try reader.sized())
         guard 1...Limits.messageContextBytes ~= context.count else { throw .malformed }
-    }
-}
-
-extension Keyspace {
-    mutating func announce(_ announcement: Announcement, id: RequestID) -> Outcome {
-        coordination.notifications.append(.announced(id, announcement))
-        return .coordinated(.announced(appliedIndex))
     }
 }

@@ -1,10 +1,10 @@
-// The actions on participants (registered client processes) and on the messages in their replicated inboxes.
+// The actions on participants (registered client processes).
 
 package import Primitives
 
 enum ParticipantActions {
     static let all: [any Action.Type] = [
-        RegisterParticipant.self, RemoveParticipant.self, SendLoggedMessage.self, AcknowledgeInbox.self,
+        RegisterParticipant.self, RemoveParticipant.self, SendLoggedMessage.self,
     ]
 }
 
@@ -21,7 +21,7 @@ extension ParticipantOutcome: ActionResult {
 package struct RegisterParticipant: ParticipantAction {
     package static let code = ActionCode(11, 1)
     package var name = ""
-    /// The node that keeps the participant's inbox and state.
+    /// The node to which links deliver the participant's messages.
     package var home = ""
     /// Whether a participant that is already registered moves to `home`.
     package var moves = false
@@ -49,6 +49,7 @@ package struct RegisterParticipant: ParticipantAction {
         {
             if moves, participant.home != home {
                 participant.home = home
+                state.coordination.abandonLinkMessages(of: name, at: state.lastTime)
                 state.coordination.set(row, participant)
                 state.coordination.notifications.append(.changed(row))
             }
@@ -62,12 +63,13 @@ package struct RegisterParticipant: ParticipantAction {
         state.coordination.attachHold(row, under: lease.id)
         let participant = Participant(name: name, lease: lease.id, home: home, registeredAt: state.lastTime)
         state.coordination.set(row, participant)
+        state.coordination.setRetention(ofInbox: name, isRunning: false)
         state.coordination.notifications.append(.changed(row))
         return .registered(participant, lease, isNew: true)
     }
 }
 
-/// Removes a participant. The messages in its replicated inbox stay until they expire.
+/// Removes a participant with its inbox and state, or what has outlasted its lease.
 package struct RemoveParticipant: ParticipantAction {
     package static let code = ActionCode(11, 2)
     package var name = ""
@@ -81,76 +83,16 @@ package struct RemoveParticipant: ParticipantAction {
     package var permission: RequiredPermission { RequiredPermission(.acquire, .participants, name) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ParticipantOutcome {
+        let hasContent: Bool = state.inbox(name) != nil
+        state.coordination.clearInbox(name)
         guard let participant = state.participant(name) else {
-            throw .coordination(.participant(.notFound(name)))
+            guard hasContent else { throw .coordination(.participant(.notFound(name))) }
+            return .removed(name)
         }
         let row = RowKey(.participant, name)
-        state.coordination.removeParticipant(row)
+        state.coordination.removeParticipant(row, at: state.lastTime)
         state.coordination.detachHold(row, of: participant.lease)
         state.endIfUnused(participant.lease)
         return .removed(name)
-    }
-}
-
-/// Stores a message in the inbox of each recipient. The action is rejected only if no inbox accepts the
-/// message.
-package struct SendLoggedMessage: ParticipantAction {
-    package static let code = ActionCode(11, 3), consumesSpace = true
-    package var message = OutgoingMessage(to: [], sender: "", channel: "", body: [], timeToLive: 0)
-    package init() {}
-    package init(_ message: OutgoingMessage) { self.message = message }
-
-    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&message) }
-
-    package var permission: RequiredPermission { RequiredPermission(.write, .participants) }
-
-    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
-        message.to.map { permission.scoped(to: $0.inbox) }
-    }
-
-    /// The estimated growth of the state in bytes. Each recipient's inbox stores its own copy of the message.
-    package var storedBytes: Int {
-        message.to.count * (message.body.count + message.context.count + 4 * RowFootprint.rowOverhead)
-    }
-
-    package func apply(in state: inout Keyspace, for id: RequestID) throws(Rejection) -> ParticipantOutcome {
-        guard state.hasCapacity else { throw .coordination(.full) }
-        let time = state.lastTime
-        let deliveries = message.to.map { recipient -> LoggedDelivery in
-            guard recipient.isNode || state.participant(recipient.inbox) != nil else { return .unknown }
-            let until = WallTime(milliseconds: time.milliseconds + self.message.timeToLive)
-            let number = state.coordination.nextNumber()
-            let message = LoggedMessage(
-                number: number, id: id, sender: self.message.sender, channel: self.message.channel,
-                body: self.message.body,
-                context: self.message.context, sentAt: time, expiresAt: until)
-            let isKept = state.coordination.store(message, in: recipient.inbox, for: self.message.timeToLive)
-            return isKept ? .stored(number) : .inboxFull
-        }
-        let isKept = deliveries.contains { if case .stored = $0 { true } else { false } }
-        if !isKept, let first = deliveries.first, let name = message.to.first?.inbox {
-            throw .coordination(.participant(first == .unknown ? .notFound(name) : .inboxFull(name)))
-        }
-        return .sent(deliveries)
-    }
-}
-
-/// Removes the logged messages with these numbers from an inbox.
-package struct AcknowledgeInbox: ParticipantAction {
-    package static let code = ActionCode(11, 4)
-    package var inbox = "", numbers: [UInt64] = []
-    package init() {}
-    package init(inbox: String, _ numbers: [UInt64]) { (self.inbox, self.numbers) = (inbox, numbers) }
-
-    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-        try f("inbox", &inbox, .name.required)
-        try f.hidden(&numbers)
-        try f.check(1...Limits.inboxMessages ~= numbers.count, "id", "names no messages or too many")
-    }
-
-    package var permission: RequiredPermission { RequiredPermission(.acquire, .participants, inbox) }
-
-    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ParticipantOutcome {
-        .consumed(state.coordination.consumeMessages(numbers, from: inbox))
     }
 }

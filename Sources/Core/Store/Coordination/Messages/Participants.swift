@@ -1,8 +1,7 @@
 public import Primitives
 
-// Participants are client processes that register a name so that others can send them messages. One node, the
-// participant's home, keeps its inbox and published state in memory. The replicated rows in this file record
-// each participant's home node.
+// Participants are client processes that register a name so that others can send them messages. Their inboxes
+// and states are replicated.
 
 /// A registered client process.
 public struct Participant: Sendable, Equatable {
@@ -10,7 +9,7 @@ public struct Participant: Sendable, Equatable {
     public let name: String
     /// The lease that keeps the registration alive.
     public internal(set) var lease: String
-    /// The name of the participant's home node, which keeps its inbox and published state. It is the node
+    /// The name of the participant's home node, to which links deliver its messages. It is the node
     /// where the participant registered, unless the participant has moved.
     public internal(set) var home: String
     /// The time of the registration, taken from the leader's timestamp on the log entry.
@@ -58,8 +57,11 @@ extension Keyspace {
 
 extension Coordination {
     /// Removes a participant that deregistered or whose lease ended.
-    mutating func removeParticipant(_ row: RowKey) {
-        if remove(row) { notifications.append(.changed(row)) }
+    mutating func removeParticipant(_ row: RowKey, at time: WallTime) {
+        guard remove(row), let name = row.participant else { return }
+        abandonLinkMessages(of: name, at: time)
+        setRetention(ofInbox: name, isRunning: true)
+        notifications.append(.changed(row))
     }
 }
 

@@ -4,10 +4,10 @@ import Primitives
 // and enqueueing are atomic with the transaction's writes.
 
 extension Transaction.Step {
-    /// Whether the step changes a queue or a topic instead of a key.
+    /// Whether the step changes a queue, a topic or inboxes instead of a key.
     var isAboutMessages: Bool {
         switch self {
-        case .enqueue, .acknowledge, .topic: true
+        case .enqueue, .acknowledge, .topic, .participant: true
         default: false
         }
     }

@@ -20,7 +20,7 @@ extension Keyspace {
         guard offset < sequence.last else { return page }
         var bytes: Int = 0
         coordination.forEach(
-            RowKey(.sequenceMessage, sequence.id), after: sequence.row(.sequenceMessage, at: offset)
+            sequence.prefix, after: sequence.row(at: offset)
         ) { key, value in
             page.hasMore = page.count >= limit || bytes > 0 && bytes + value.count > maxBytes
             guard !page.hasMore else { return false }
@@ -34,7 +34,7 @@ extension Keyspace {
     }
 
     package func message(at offset: UInt64, in sequence: MessageSequence) -> SequenceMessage? {
-        coordination.value(sequence.row(.sequenceMessage, at: offset))
+        coordination.value(sequence.row(at: offset))
     }
 
     package func cursor(_ name: String, in sequence: MessageSequence) -> SequenceCursor? {
@@ -66,8 +66,8 @@ extension Keyspace {
 
     package func lag(after offset: UInt64, in sequence: MessageSequence) -> CursorLag {
         let count: Int = coordination.countRows(
-            from: sequence.row(.sequenceMessage, at: min(offset, sequence.last) + 1),
-            to: sequence.row(.sequenceMessage, at: sequence.last + 1))
+            from: sequence.row(at: min(offset, sequence.last) + 1),
+            to: sequence.row(at: sequence.last + 1))
         let next: SequencePage = page(of: sequence, after: max(offset, sequence.floor), limit: 1, maxBytes: 0)
         return CursorLag(
             count: count, oldest: next.messages.first?.time, hasGap: sequence.hasGap(after: offset))

@@ -37,12 +37,55 @@ extension Coordination {
         sequence.last = nextToken()
         sequence.count += 1
         sequence.bytes += message.size
-        set(sequence.row(.sequenceMessage, at: sequence.last), message)
+        set(sequence.row(at: sequence.last), message)
+    }
+
+    /// Removes a message that was consumed, which leaves no gap.
+    @discardableResult mutating func remove(at offset: UInt64, from sequence: inout MessageSequence)
+        -> SequenceMessage?
+    {
+        guard let message: SequenceMessage = value(sequence.row(at: offset)) else { return nil }
+        remove(sequence.row(at: offset))
+        sequence.count -= 1
+        sequence.bytes -= message.size
+        return message
+    }
+
+    /// Visits the messages after an offset, until `body` returns false.
+    func forEach(in sequence: MessageSequence, after offset: UInt64 = 0, _ body: (SequenceMessage) -> Bool) {
+        forEach(sequence.prefix, after: sequence.row(at: offset)) { key, value in
+            var message: SequenceMessage = Self.decode(value)
+            message.offset = key.lastNumber
+            return body(message)
+        }
+    }
+
+    /// Handles an expired timer, which has already been removed.
+    mutating func fire(_ timer: SequenceTimer) {
+        func age(_ sequence: inout MessageSequence, _ retention: Retention, _ owner: RowKey) {
+            if case .tick = timer {
+                (sequence.tick, sequence.tickTimer) = (sequence.tick + 1, 0)
+            } else {
+                sequence.dropTimer = 0
+            }
+            dropOldest(of: &sequence, beyond: retention, owner: owner)
+        }
+        switch timer {
+        case .sweep(let id): sweep(sequence: id)
+        case .tick(.broadcasts), .drop(.broadcasts):
+            guard var broadcasts: AtomicBroadcasts = value(.broadcasts) else { return }
+            age(&broadcasts.sequence, AtomicBroadcasts.retention, .broadcasts)
+            store(&broadcasts)
+        case .tick(let owner), .drop(let owner):
+            guard var topic: Topic = value(owner) else { return }
+            age(&topic.sequence, topic.retention, owner)
+            store(&topic)
+        }
     }
 
     /// Stores the reply to a request, which is retained as long as the request. Returns false if it has one.
     mutating func addReply(_ body: [UInt8], to offset: UInt64, in sequence: inout MessageSequence) -> Bool {
-        let row: RowKey = sequence.row(.reply, at: offset)
+        let row: RowKey = sequence.replyRow(at: offset)
         guard !contains(row) else { return false }
         set(row, bytes: body)
         sequence.bytes += body.count + SequenceMessage.overhead
@@ -52,7 +95,7 @@ extension Coordination {
 
     /// Removes the messages that are too many, and keeps the timer of their age running.
     mutating func trim(_ sequence: inout MessageSequence, to retention: Retention, owner: RowKey) {
-        if sequence.bytes > retention.maxBytes { dropOldest(of: &sequence, beyond: retention, owner: owner) }
+        if retention.isExceeded(by: sequence) { dropOldest(of: &sequence, beyond: retention, owner: owner) }
         guard sequence.count > 0, sequence.tickTimer == 0 else { return }
         let ticks: Int64 = Int64(Limits.ticks)
         sequence.tickTimer = arm(
@@ -68,16 +111,16 @@ extension Coordination {
     /// Removes the messages that are too old or too many. The newest one is never too many.
     mutating func dropOldest(of sequence: inout MessageSequence, beyond retention: Retention, owner: RowKey) {
         for _ in 0..<Limits.sweepCount {
-            guard let (key, value) = first(RowKey(.sequenceMessage, sequence.id)) else { return }
+            guard let (key, value) = first(sequence.prefix) else { return }
             let message: SequenceMessage = Self.decode(value)
             let isOld: Bool = max(message.tick, sequence.firstTick) + Limits.ticks < sequence.tick
-            guard isOld || sequence.bytes > retention.maxBytes && sequence.count > 1 else { return }
+            guard isOld || retention.isExceeded(by: sequence) && sequence.count > 1 else { return }
             remove(key)
             sequence.floor = key.lastNumber
             sequence.count -= 1
             sequence.dropped += 1
             sequence.bytes -= message.size
-            let replyRow: RowKey = sequence.row(.reply, at: key.lastNumber)
+            let replyRow: RowKey = sequence.replyRow(at: key.lastNumber)
             if message.isRequest, let reply = bytes(replyRow) {
                 remove(replyRow)
                 sequence.bytes -= reply.count + SequenceMessage.overhead

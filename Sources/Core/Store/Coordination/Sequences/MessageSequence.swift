@@ -22,10 +22,14 @@ package struct MessageSequence: FieldCodable, Equatable {
     var tickTimer: UInt64 = 0
     /// Continues a removal that was too long for one command.
     var dropTimer: UInt64 = 0
+    /// The kind of the messages' rows. It follows from the owner, and is not stored.
+    private var kind: RowKind = .sequenceMessage
 
     package init() {}
 
-    init(id: UInt64) { (self.id, floor, last) = (id, id, id) }
+    init(of kind: RowKind) { self.kind = kind }
+
+    mutating func begin(at id: UInt64) { (self.id, floor, last) = (id, id, id) }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
@@ -43,7 +47,11 @@ package struct MessageSequence: FieldCodable, Equatable {
     /// Whether a reader at `offset` has missed a message, or has followed an earlier sequence.
     package func hasGap(after offset: UInt64) -> Bool { offset < floor && (offset > 0 || dropped > 0) }
 
-    func row(_ kind: RowKind, at offset: UInt64) -> RowKey { RowKey(kind, id).followed(by: offset) }
+    var prefix: RowKey { RowKey(kind, id) }
+
+    func row(at offset: UInt64) -> RowKey { prefix.followed(by: offset) }
+
+    func replyRow(at offset: UInt64) -> RowKey { RowKey(.reply, id).followed(by: offset) }
 
     func cursorRow(_ reader: String) -> RowKey { RowKey(bytes: RowKey(.cursor, id).bytes + reader.utf8) }
 }
@@ -55,12 +63,18 @@ package struct Retention: FieldCodable, Equatable {
 
     package var milliseconds: Int64 = 7 * 86_400_000
     package var maxBytes: Int = 64 << 20
+    /// Not stored, because topics have no such limit.
+    var maxCount: Int = .max
 
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("retention_ms", &milliseconds, .duration(Self.durations))
         try f("max_bytes", &maxBytes, .number(Self.sizes))
+    }
+
+    func isExceeded(by sequence: MessageSequence) -> Bool {
+        sequence.bytes > maxBytes || sequence.count > maxCount
     }
 }
 
@@ -75,6 +89,8 @@ package struct SequenceMessage: FieldCodable, Equatable {
     var tick: UInt64 = 0
     /// Whether the sender expects a reply.
     package var isRequest: Bool = false
+    /// Nil in a topic.
+    package var envelope: MessageEnvelope?
     package var traceparent: String?
     package var body: [UInt8] = []
 
@@ -83,12 +99,12 @@ package struct SequenceMessage: FieldCodable, Equatable {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&time)
         try f.hidden(&tick)
-        try f.hidden(&isRequest)
+        try f.hidden(&isRequest, extendedBy: &envelope, unless: nil)
         try f.hidden(&traceparent)
         try f.hidden(&body)
     }
 
-    var size: Int { body.count + (traceparent?.utf8.count ?? 0) + Self.overhead }
+    var size: Int { body.count + (traceparent?.utf8.count ?? 0) + (envelope?.size ?? 0) + Self.overhead }
 }
 
 /// The durable position of a reader.

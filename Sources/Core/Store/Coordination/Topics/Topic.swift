@@ -110,8 +110,8 @@ extension Keyspace {
         return lags
     }
 
-    /// Topics leave a quarter of the rows, so that a backlog cannot stop leases and locks.
-    var hasCapacityForTopics: Bool {
+    /// Topics and inboxes leave a quarter of the rows, so that a backlog cannot stop leases and locks.
+    var hasCapacityForMessages: Bool {
         coordination.count < Limits.coordinationRows / 4 * 3
             && coordination.byteCount < Limits.coordinationBytes / 4 * 3
     }
@@ -121,18 +121,19 @@ extension Keyspace {
         if let topic = topic(name) { return topic }
         var topic: Topic = Topic()
         (topic.name, topic.createdAt) = (name, lastTime)
-        topic.sequence = MessageSequence(id: coordination.nextToken())
+        topic.sequence.begin(at: coordination.nextToken())
         return topic
     }
 
-    /// Whether an operation uses topics, or grants on them, which some members cannot decode yet.
-    package func lacksSupport(forTopicsIn operation: Operation) -> Bool {
+    /// Whether an operation uses sequences, or grants on topics, which some members cannot decode yet.
+    package func lacksSupport(forSequencesIn operation: Operation) -> Bool {
         guard !rules.hasTopics else { return false }
-        if case .transaction(let transaction) = operation { return transaction.usesTopics }
+        if case .transaction(let transaction) = operation { return transaction.usesSequences }
         switch operation.action {
         case let put as PutRole: return put.grants.contains { $0.kind == .topics }
         case let create as CreateToken: return create.token.scope?.kind == .topics
-        case let action?: return type(of: action).code.family == Publish.code.family
+        case let action?:
+            return [Publish.code.family, SendMessages.code.family].contains(type(of: action).code.family)
         case nil: return false
         }
     }
@@ -144,22 +145,6 @@ extension Coordination {
         let row: RowKey = topic.row
         trim(&topic.sequence, to: topic.retention, owner: row)
         set(row, topic)
-    }
-
-    /// Handles an expired timer, which has already been removed.
-    mutating func fire(_ timer: SequenceTimer) {
-        switch timer {
-        case .sweep(let id): sweep(sequence: id)
-        case .tick(let owner), .drop(let owner):
-            guard var topic: Topic = value(owner) else { return }
-            if case .tick = timer {
-                (topic.sequence.tick, topic.sequence.tickTimer) = (topic.sequence.tick + 1, 0)
-            } else {
-                topic.sequence.dropTimer = 0
-            }
-            dropOldest(of: &topic.sequence, beyond: topic.retention, owner: owner)
-            store(&topic)
-        }
     }
 }
 

@@ -106,7 +106,7 @@ package struct Publish: AuthorizedAction, Equatable {
     package var storedBytes: Int { body.count + topic.utf8.count + 2 * SequenceMessage.overhead }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> PublishedMessage {
-        guard state.hasCapacityForTopics else { throw .coordination(.full) }
+        guard state.hasCapacityForMessages else { throw .coordination(.full) }
         return PublishedMessage { $0.offset = append(in: &state).last }
     }
 
@@ -146,7 +146,7 @@ package struct PublishRequest: AuthorizedAction {
     package var storedBytes: Int { message.storedBytes }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> PublishedRequest {
-        guard state.hasCapacityForTopics else { throw .coordination(.full) }
+        guard state.hasCapacityForMessages else { throw .coordination(.full) }
         let sequence: MessageSequence = message.append(in: &state, isRequest: true)
         return PublishedRequest { ($0.offset, $0.sequenceID) = (sequence.last, sequence.id) }
     }
@@ -201,7 +201,7 @@ package struct PublishReply: AuthorizedAction {
         guard state.message(at: offset, in: stored.sequence)?.isRequest == true else {
             throw .topic(.requestNotFound(topic: topic, offset))
         }
-        guard state.hasCapacityForTopics else { throw .coordination(.full) }
+        guard state.hasCapacityForMessages else { throw .coordination(.full) }
         let isNew: Bool = state.coordination.addReply(body, to: offset, in: &stored.sequence)
         // Making room at once could remove the request before its sender has got the reply.
         if stored.sequence.bytes > stored.retention.maxBytes, stored.sequence.dropTimer == 0 {
@@ -229,7 +229,7 @@ package struct PublishedReply: ActionResult, FieldCodable {
 extension Keyspace {
     /// Checks the limits for an action that only sometimes adds a row, and so lacks `consumesSpace`.
     mutating func requireSpace(forRowOf action: some Action) throws(Rejection) {
-        guard hasCapacityForTopics else { throw .coordination(.full) }
+        guard hasCapacityForMessages else { throw .coordination(.full) }
         if sizeLimit.isSet, let rejection = sizeRejection(adding: action.storedBytes) { throw rejection }
     }
 }

@@ -44,11 +44,11 @@ extension TopicStep: BinaryCodable {
 }
 
 extension Transaction {
-    var usesTopics: Bool {
+    var usesSequences: Bool {
         (then + (otherwise ?? [])).contains { step in
             switch step {
-            case .topic: true
-            case .transaction(let nested): nested.usesTopics
+            case .topic, .participant: true
+            case .transaction(let nested): nested.usesSequences
             default: false
             }
         }
@@ -62,7 +62,7 @@ extension Keyspace {
         var advanced: [[String]: UInt64] = [:]
         for case (let index, .topic(let step)) in steps.enumerated() {
             switch step.change {
-            case .publish: if !hasCapacityForTopics { return (index, .full) }
+            case .publish: if !hasCapacityForMessages { return (index, .full) }
             case .acknowledge(let action):
                 if let rejection = action.rejection(in: self, isExclusive: true) {
                     return (index, .topic(rejection))

@@ -15,6 +15,7 @@ final class ListMerger: ShardMerger {
         let limit: Int?
         /// Whether the list has keys, rather than named resources such as locks.
         var listsKeys = false, hasDelimiter = false, isDescending = false
+        var nameField: String = "name"
         let link: PageLink
     }
 
@@ -96,7 +97,7 @@ final class ListMerger: ShardMerger {
             return fail(response.problem ?? Problem(.internal, "the list is not valid JSON"), from: index)
         }
         awaited -= 1
-        let name = query.listsKeys ? "key" : "name"
+        let name = query.listsKeys ? "key" : query.nameField
         let items = (page["items"]?.elements ?? []).map {
             Entry(key: Self.bytes(name, of: $0), json: $0, isPrefix: false)
         }

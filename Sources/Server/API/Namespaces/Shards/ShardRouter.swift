@@ -16,7 +16,7 @@ package enum ShardRoute {
 /// Finds the shards that a request concerns.
 package struct ShardRouter {
     private static let namedResources: Set<Substring> = [
-        "kv", "locks", "elections", "semaphores", "queues", "barriers", "topics",
+        "kv", "locks", "elections", "semaphores", "queues", "barriers", "topics", "participants",
     ]
     /// These resources refer to each other by IDs, from which no shard follows.
     private static let unsharded: Set<Substring> = ["tasks", "workers", "schedules", "jobs", "groups"]
@@ -100,6 +100,8 @@ package struct ShardRouter {
                 return .shard(addressed ?? 0, request)
             }
             return routeList(request, read, on: entry, cursor: query["cursor"]?.value)
+        case .local(let local) where resource == "inbox":
+            return route(request, to: [local.view.participant.map { sharding.shard(of: Array($0.utf8)) }])
         default:
             return resource == "auth" ? .shard(addressed ?? 0, request) : needsShard(request, entry.pattern)
         }
@@ -112,6 +114,9 @@ package struct ShardRouter {
         guard case .operation(let operation) = write.change else { return needsShard(request, entry.pattern) }
         if case .transaction(let transaction) = operation {
             return route(request, to: shards(of: transaction) + fences)
+        }
+        if let send = operation.action as? SendMessages {
+            return route(request, to: shards(of: send.messages.flatMap(\.to)) + fences)
         }
         if case .deleteRange(let range) = operation {
             if let shard = sharding.shard(of: range) { return route(request, to: [shard] + fences) }
@@ -154,6 +159,10 @@ package struct ShardRouter {
 
     private func shard(of fence: Fence) -> Int { sharding.shard(of: Array(fence.lock.name.utf8)) }
 
+    private func shards(of recipients: [MessageRecipient]) -> [Int?] {
+        recipients.map { sharding.shard(of: Array($0.inbox.utf8)) }
+    }
+
     /// Returns the shard of everything that any branch of a transaction uses; nil for a range that spans
     /// shards.
     private func shards(of transaction: Transaction) -> [Int?] {
@@ -177,6 +186,7 @@ package struct ShardRouter {
                     [sharding.shard(of: key)]
                 case .deleteRange(let range), .list(let range, _): [sharding.shard(of: range)]
                 case .topic(let step): [sharding.shard(of: Array(step.topic.utf8))]
+                case .participant(let step): shards(of: [step.participant] + step.messages.flatMap(\.to))
                 case .transaction(let nested): shards(of: nested)
                 case .enqueue(let queue, _), .acknowledge(let queue, _):
                     [sharding.shard(of: Array(queue.utf8))]
@@ -206,6 +216,9 @@ package struct ShardRouter {
         case .query where ["/queues", "/barriers", "/topics"].contains(entry.pattern):
             query = .init(
                 fingerprint: fnv1a(entry.pattern.utf8.dropFirst()), limit: limit, link: PageLink(request))
+        case .participants:
+            query = .init(fingerprint: ParticipantQuery.fingerprint, limit: limit, link: PageLink(request))
+            query.nameField = "participant"
         default: return needsShard(request, entry.pattern)
         }
         if let addressed { return .shard(addressed, request) }

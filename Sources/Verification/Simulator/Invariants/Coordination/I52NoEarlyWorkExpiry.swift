@@ -46,7 +46,7 @@ final class NoEarlyWorkExpiry: DurationInvariant {
         case (.coordinate(.act(let action)), .coordinated(.participant(.sent(let sent)))?):
             guard let send = action.value as? SendLoggedMessage else { break }
             for case .stored(let number) in sent {
-                messages[number] = TimedSpan(since: now.createdAt, milliseconds: send.message.timeToLive)
+                messages[number] = TimedSpan(since: now.createdAt, milliseconds: send.timeToLive)
             }
         case (.coordinate(.act(let action)), .coordinated(.job(let outcome))?):
             check(action.value, job: outcome, now)
@@ -57,7 +57,7 @@ final class NoEarlyWorkExpiry: DurationInvariant {
         try check(ghost.notifications, ghost.isFiring, now)
         if let work = ghost.work { try compare(work, Set(ghost.leases.map(\.id)), ghost.isFiring, now) }
         if let inboxes = ghost.inboxes {
-            let kept = Set(inboxes.messages.values.joined().map(\.number))
+            let kept = Set(inboxes.messages.values.joined().map(\.offset))
             for (number, time) in messages.sorted(by: { $0.key < $1.key }) where !kept.contains(number) {
                 if ghost.isFiring { try require(time, elapsedAt: now, "logged message \(number)") }
                 messages[number] = nil

@@ -29,10 +29,16 @@ final class MessagesInOneOrder: CoordinationInvariant {
     private var participants: [String: String] = [:]
     private var leases: Set<String> = []
     private var lastNumber: UInt64 = 0
+    /// Whether the entry that is being checked has met the rules of level 6.
+    private var hasSequences = false
 
     func check(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
     ) throws(Violation) {
+        if let found = ghost.inboxes, found.hasSequences, !hasSequences {
+            hasSequences = true
+            if case .coordinate(.agree) = ghost.command.operation { renumber(as: found) }
+        }
         if let outcome = applied.ownOutcome {
             switch ghost.command.operation {
             case .coordinate(.act(let action)): try apply(action.value, outcome, applied.request, index)
@@ -46,6 +52,16 @@ final class MessagesInOneOrder: CoordinationInvariant {
         participants = participants.filter { !ended.contains($0.value) }
         leases = liveLeases
         if let found = ghost.inboxes { try compare(found, index) }
+    }
+
+    /// Level 6 gives the messages new offsets and timers, and must change nothing else.
+    private func renumber(as found: InboxGhost) {
+        for (name, messages) in found.messages {
+            for (index, message) in messages.prefix(inboxes[name]?.count ?? 0).enumerated() {
+                inboxes[name]?[index].number = message.offset
+                inboxes[name]?[index].timer = 0
+            }
+        }
     }
 
     private func apply(
@@ -68,7 +84,8 @@ final class MessagesInOneOrder: CoordinationInvariant {
             participants[name] = participant.lease
         case let remove as RemoveParticipant:
             let name = remove.name
-            let isKnown = participants.removeValue(forKey: name) != nil
+            let hadMessages = hasSequences && inboxes.removeValue(forKey: name)?.isEmpty == false
+            let isKnown = participants.removeValue(forKey: name) != nil || hadMessages
             try require(
                 outcome
                     == (isKnown
@@ -81,7 +98,7 @@ final class MessagesInOneOrder: CoordinationInvariant {
             )
         case let action as SendLoggedMessage: try send(action.message, outcome, request, index)
         case let acknowledge as AcknowledgeInbox:
-            let (name, numbers) = (acknowledge.inbox, acknowledge.numbers)
+            let (name, numbers) = (acknowledge.inbox, acknowledge.offsets)
             let before = inboxes[name]?.count ?? 0
             inboxes[name]?.removeAll { numbers.contains($0.number) }
             let count = before - (inboxes[name]?.count ?? 0)
@@ -101,9 +118,11 @@ final class MessagesInOneOrder: CoordinationInvariant {
     ) throws(Violation) {
         let isKnown = outgoing.to.map { $0.isNode || participants[$0.inbox] != nil }
         guard isKnown.contains(true) else {
-            let rejection = ParticipantRejection.notFound(outgoing.to[0].inbox)
+            let name = outgoing.to[0].inbox
+            let rejection: CoordinationRejection =
+                hasSequences ? .inbox(InboxRejection(.notFound, name)) : .participant(.notFound(name))
             return try require(
-                outcome == .rejected(.coordination(.participant(rejection))),
+                outcome == .rejected(.coordination(rejection)),
                 """
                 entry \(index) sends a message with no known recipient and should be rejected, but resulted \
                 in \(outcome)
@@ -141,10 +160,11 @@ final class MessagesInOneOrder: CoordinationInvariant {
 
     private func compare(_ found: InboxGhost, _ index: LogIndex) throws(Violation) {
         for name in CoordinationClient.inboxes {
-            let messages = (found.messages[name] ?? []).map {
-                StoredMessage(
-                    number: $0.number, id: $0.id, sender: $0.sender, channel: $0.channel, body: $0.body,
-                    timer: $0.timer)
+            let messages = (found.messages[name] ?? []).map { message in
+                let envelope = message.envelope ?? MessageEnvelope()
+                return StoredMessage(
+                    number: message.offset, id: envelope.id, sender: envelope.sender,
+                    channel: envelope.channel, body: message.body, timer: envelope.timer)
             }
             let expected = inboxes[name] ?? []
             let isSame = messages.elementsEqual(expected) { message, expected in

@@ -49,19 +49,20 @@ struct JobGhost: Sendable {
 /// The inbox messages in the replicated state after an entry.
 struct InboxGhost: Sendable {
     /// The messages in each inbox that the clients use, in delivery order.
-    var messages: [String: [LoggedMessage]]
+    var messages: [String: [SequenceMessage]]
+    var hasSequences: Bool
     var participants: [Participant]
 
     /// Returns nil if the command is unrelated to inbox messages.
     init?(after command: Command, _ keyspace: Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any ParticipantAction: break
-        case .coordinate(.timers(.fire)): break
+        case .coordinate(.timers(.fire)), .coordinate(.agree): break
         default: return nil
         }
-        messages = [:]
+        (messages, hasSequences) = ([:], keyspace.hasInboxes)
         for name in CoordinationClient.inboxes {
-            let found = keyspace.loggedMessages(in: name, limit: .max) { _ in true }
+            let found = keyspace.messages(to: .init(inbox: name, isNode: false), on: nil, limit: .max)
             if !found.isEmpty { messages[name] = found }
         }
         participants = keyspace.participants(limit: 1000)

@@ -29,11 +29,11 @@ extension CoordinationClient {
     /// Returns a message for one or two inboxes.
     private mutating func send() -> any ParticipantAction {
         let names = Set([random.pick(Self.inboxes), random.pick(Self.inboxes)]).sorted()
-        return SendLoggedMessage(
-            OutgoingMessage(
-                to: names.map { .init(inbox: $0, isNode: $0 == Self.node) }, sender: "c\(client)",
-                channel: "",
-                body: Array(uniqueName().utf8), timeToLive: longSpan()))
+        var message = OutgoingMessage()
+        message.to = names.map { MessageRecipient(inbox: $0, isNode: $0 == Self.node) }
+        (message.sender, message.body) = ("c\(client)", Array(uniqueName().utf8))
+        message.timeToLive = longSpan()
+        return SendLoggedMessage(message)
     }
 
     /// Returns a command that removes one or all of the messages that the client has seen in an inbox.
@@ -48,7 +48,7 @@ extension CoordinationClient {
     /// Reads an inbox from a node's state, which may be stale.
     mutating func read(_ keyspace: Keyspace) {
         let name = random.happens(200_000) ? Self.node : inbox()
-        let numbers = keyspace.loggedMessages(in: name, limit: 4) { _ in true }.map(\.number)
+        let numbers = keyspace.messages(to: .init(inbox: name, isNode: false), on: nil, limit: 4).map(\.offset)
         guard !numbers.isEmpty else { return }
         work.seen = (name, numbers)
         if random.happens(600_000) { followUp = .take }

@@ -1,0 +1,207 @@
+import API
+import Clocks
+package import NodeServices
+import NodeSettings
+import Primitives
+import Store
+
+/// The messages that have arrived over links. Only the root replica has them.
+package protocol LinkInboxDelegate: AnyObject {
+    var inboxes: LinkInboxes { get }
+    /// Removes messages and tells their senders. Returns how many were still there.
+    @discardableResult func consume(_ messages: [LinkInbox.Message], from name: String) -> Int
+}
+
+/// A reader's position in an inbox.
+struct InboxCursor {
+    /// The offset of the last logged message.
+    var offset: UInt64 = 0
+    /// The sequence number of the last message from a link.
+    var order: UInt64 = 0
+}
+
+/// Messages that are about to be delivered.
+struct InboxBatch {
+    var logged: [SequenceMessage] = []
+    var fromLinks: [LinkInbox.Message] = []
+    /// Hides the logged messages from other readers; 0 if nothing does.
+    var hold: UInt64 = 0
+
+    var count: Int { logged.count + fromLinks.count }
+
+    /// Both kinds in the order of their arrival.
+    var items: [InboxItem] {
+        var (items, rest): ([InboxItem], ArraySlice<LinkInbox.Message>) = ([], fromLinks[...])
+        for message in logged {
+            while let next = rest.first, next.logOffset < message.offset { items.append(rest.removeFirst().item) }
+            items.append(InboxItem(message))
+        }
+        return items + rest.map(\.item)
+    }
+
+    /// Drops the latest arrivals.
+    mutating func limit(to limit: Int) {
+        while count > limit {
+            let isLinkLast: Bool = fromLinks.last.map { $0.logOffset >= logged.last?.offset ?? 0 } ?? false
+            if isLinkLast { fromLinks.removeLast() } else { logged.removeLast() }
+        }
+    }
+}
+
+/// Finds, takes and consumes the messages of an inbox, both those in the replicated state and those in this
+/// node's memory.
+final class InboxReader: EnvironmentAccess {
+    /// The maximum number of messages whose delivery attempts are counted.
+    private static let maxCountedAttempts: Int = 2 * Limits.inboxMessages
+    private static let timeout: Instant.TimeAmount = .seconds(5)
+
+    let environment: NodeEnvironment
+    let core: ReplicaCore
+    private let delegates: ReplicaDelegates
+    private let submitter: CommandSubmitter
+    private let clocks: ClockService
+    private let quorum: QuorumMonitor
+    private let responder: Responder
+    /// How often this node has shown the messages that were not consumed, by a hash of inbox and ID.
+    private var attempts: [UInt64: Int] = [:]
+
+    init(services: RequestServices) {
+        (environment, core, delegates) = (services.environment, services.core, services.delegates)
+        (submitter, clocks) = (services.submitter, services.clocks)
+        (quorum, responder) = (services.quorum, services.responder)
+    }
+
+    func recipient(_ name: String) -> MessageRecipient { responder.api.recipient(name) }
+
+    /// Whether the inbox may have messages that only one node can show, and that need no quorum.
+    func usesLinks(_ name: String) -> Bool {
+        guard let links = delegates.links else { return false }
+        return recipient(name).isNode || !core.keyspace.hasInboxes || !links.inboxes[name].messages.isEmpty
+            || core.keyspace.inbox(name)?.linkProcess ?? 0 != 0
+    }
+
+    /// Every node serves an inbox, unless its home is running and may have messages from links.
+    func location(of name: String) -> ParticipantLocation {
+        guard let home = recipient(name).isNode ? name : core.keyspace.participant(name)?.home else {
+            return .unknown
+        }
+        guard home != configuration.name, usesLinks(name), let member = memberList.member(named: home),
+            !quorum.unreachableMembers.contains(member.id)
+        else { return .local }
+        return .remote(node: member.name, url: member.clientURL)
+    }
+
+    func depth(of name: String) -> Int {
+        core.keyspace.depth(of: recipient(name)) + (delegates.links?.inboxes[name].messages.count ?? 0)
+    }
+
+    /// Returns the next messages that this node knows of.
+    func peek(_ query: InboxQuery, after cursor: InboxCursor = InboxCursor(), limit: Int) -> InboxBatch {
+        var batch: InboxBatch = InboxBatch()
+        batch.logged = core.keyspace.messages(
+            to: recipient(query.participant), on: query.channel, after: cursor.offset, limit: limit)
+        batch.fromLinks = linkMessages(query, after: cursor, limit: limit)
+        batch.limit(to: limit)
+        return batch
+    }
+
+    func linkMessages(_ query: InboxQuery, after cursor: InboxCursor = InboxCursor(), limit: Int)
+        -> [LinkInbox.Message]
+    {
+        delegates.links?.inboxes[query.participant].first(limit, channel: query.channel, after: cursor.order)
+            ?? []
+    }
+
+    /// Hides up to `limit` logged messages from all other readers. Without a handle, the node acts in its own
+    /// name.
+    func take(
+        _ query: InboxQuery, limit: Int, on handle: RequestHandle?,
+        then completion: @escaping (Result<InboxBatch, Problem>) -> Void
+    ) {
+        let action: TakeMessages = TakeMessages {
+            ($0.recipient, $0.channel, $0.limit) = (recipient(query.participant), query.channel, limit)
+        }
+        submit(action, on: handle) { (result: Result<TakenMessages, Problem>) in
+            completion(result.map { InboxBatch(logged: $0.messages, hold: $0.hold) })
+        }
+    }
+
+    func submit<A: Action>(
+        _ action: A, on handle: RequestHandle?, then completion: @escaping (Result<A.Output, Problem>) -> Void
+    ) {
+        let resume: (Result<Outcome, Problem>) -> Void = { result in
+            completion(
+                result.flatMap { outcome in
+                    if case .rejected(.coordination(let rejection)) = outcome {
+                        return .failure(HTTPAPI.problem(rejection))
+                    }
+                    return outcome.output().map { .success($0) } ?? .failure(Problem(.outcomeUnknown))
+                })
+        }
+        submitter.submit(
+            .act(action), token: core.pending.insert(handle.map { .inboxWrite($0, resume) } ?? .proposal(resume)),
+            id: core.nextRequestID(), deadline: now + Self.timeout, on: handle)
+    }
+
+    /// Returns the items for a reader, after which this node's clocks are beyond those of their senders.
+    func show(_ batch: InboxBatch, _ query: InboxQuery) -> [InboxItem] {
+        var items: [InboxItem] = batch.items
+        var observed: UInt64?
+        for item in items where item.order != nil && item.stamp.lamport != observed {
+            clocks.merge(item.stamp)
+            observed = item.stamp.lamport
+        }
+        if query.consumes, attempts.isEmpty { return items }
+        if attempts.count + items.count > Self.maxCountedAttempts { attempts.removeAll() }
+        let seed: UInt64 = fnv1a(query.participant.utf8)
+        for index in items.indices {
+            let key: UInt64 = seed ^ items[index].id.low ^ items[index].id.high &* 0x9e37_79b9_7f4a_7c15
+            items[index].attempt = (attempts[key] ?? 0) + 1
+            attempts[key] = query.consumes ? nil : items[index].attempt
+        }
+        return items
+    }
+
+    /// Consumes the messages that were sent to a client. If that fails, the logged ones are delivered again.
+    func consume(_ batch: InboxBatch, from name: String) {
+        if !batch.fromLinks.isEmpty { delegates.links?.consume(batch.fromLinks, from: name) }
+        guard !batch.logged.isEmpty else { return }
+        submit(AcknowledgeInbox(inbox: name, batch.logged.map(\.offset)), on: nil) { _ in }
+    }
+
+    /// Returns taken messages that have found no client.
+    func giveBack(_ batch: InboxBatch, to name: String) {
+        guard batch.hold != 0 else { return }
+        submit(ReturnMessages { ($0.inbox, $0.hold) = (name, batch.hold) }, on: nil) { _ in }
+    }
+
+    /// Returns the messages that an acknowledgement covers; nil if this node does not know its message.
+    func find(_ request: InboxAcknowledgement) -> (offsets: [UInt64], fromLinks: [LinkInbox.Message])? {
+        guard let id = request.id else { return nil }
+        let owner: MessageRecipient = recipient(request.participant)
+        let fromLinks: [LinkInbox.Message] = delegates.links?.inboxes[owner.inbox].messages ?? []
+        let linked: LinkInbox.Message? = fromLinks.first { $0.item.id == id }
+        guard let offset = linked?.logOffset ?? core.keyspace.offsets(of: [id], to: owner)[id] else {
+            return nil
+        }
+        let target: InboxItem? =
+            linked?.item
+            ?? core.keyspace.messages(to: owner, on: nil, after: offset - 1, limit: 1).first.map(InboxItem.init)
+        guard let target, target.belongs(to: request.channel) else { return ([], []) }
+        guard request.includesEarlier else { return linked.map { ([], [$0]) } ?? ([offset], []) }
+        // After a gap that concerns all channels, the reader must name its own.
+        let channel: String? = request.channel ?? (target.channel.isEmpty ? nil : target.channel)
+        var offsets: [UInt64] = linked == nil ? [offset] : []
+        core.keyspace.forEachMessage(to: owner) { message in
+            guard message.offset < offset || linked != nil && message.offset == offset else { return false }
+            if let channel, message.belongs(to: channel) { offsets.append(message.offset) }
+            return true
+        }
+        let earlier: [LinkInbox.Message] = fromLinks.filter { message in
+            let isEarlier: Bool = linked.map { message.order < $0.order } ?? (message.logOffset < offset)
+            return message.order == linked?.order
+                || isEarlier && channel != nil && message.item.belongs(to: channel)
+        }
+        return (offsets.sorted(), earlier)
+    }
+}

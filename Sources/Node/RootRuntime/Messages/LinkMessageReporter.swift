@@ -1,0 +1,76 @@
+import NodeServices
+import NodeSettings
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Records in the replicated state which participants have messages in this node's memory. Other nodes then
+/// send their readers here, and the loss of that memory leaves a gap.
+final class LinkMessageReporter: LoopComponent {
+    /// The record outlasts the messages, so that a steady flow causes no writes.
+    private static let linger: Instant.TimeAmount = .seconds(10)
+    private static let interval: Instant.TimeAmount = .seconds(1)
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let inboxes: LinkInboxes
+    private let submitter: CommandSubmitter
+    private let process: UInt64
+    /// The participants that have or need a record, each with the time until which it does.
+    private var watched: [String: Instant] = [:]
+    private var reporting: Set<String> = []
+    private var deadline: Instant = .never
+    private var hasScanned: Bool = false
+
+    init(services: RequestServices) {
+        (environment, core, inboxes) = (services.environment, services.core, services.inboxes)
+        (submitter, process) = (services.submitter, services.shared.processID)
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in deadline }
+        scheduler.on(.timers) { [self] in
+            if !exchange(&hasScanned, with: true) { stateReplaced() }
+            if deadline <= now { report() }
+        }
+    }
+
+    func messageArrived(for name: String) {
+        guard name != configuration.name else { return }
+        if watched.updateValue(now + Self.linger, forKey: name) ?? .zero <= now { deadline = now }
+    }
+
+    /// Finds a record that an earlier process has left.
+    func inboxChanged(_ name: String) {
+        guard watched[name] == nil, core.keyspace.inbox(name)?.linkProcess ?? 0 != 0, isHome(of: name) else {
+            return
+        }
+        (watched[name], deadline) = (now, now)
+    }
+
+    func stateReplaced() {
+        for inbox in core.keyspace.inboxes(limit: .max) { inboxChanged(inbox.name) }
+    }
+
+    private func isHome(of name: String) -> Bool { core.keyspace.participant(name)?.home == configuration.name }
+
+    private func report() {
+        for (name, until) in watched.sorted(by: { $0.key < $1.key }) where !reporting.contains(name) {
+            let isHolding: Bool = now < until || !inboxes[name].messages.isEmpty
+            let recorded: UInt64 = core.keyspace.inbox(name)?.linkProcess ?? 0
+            guard isHome(of: name), isHolding || recorded != 0 else {
+                watched[name] = nil
+                continue
+            }
+            guard core.keyspace.hasInboxes, recorded != (isHolding ? process : 0) else { continue }
+            reporting.insert(name)
+            let action: ReportLinkMessages = ReportLinkMessages {
+                ($0.inbox, $0.home, $0.process, $0.isHolding) = (name, configuration.name, process, isHolding)
+            }
+            submitter.submitInternal(action, deadline: now + .seconds(5)) { [weak self] _ in
+                self?.reporting.remove(name)
+            }
+        }
+        deadline = watched.isEmpty ? .never : now + Self.interval
+    }
+}
