@@ -48,11 +48,9 @@ within 20 applied_all || true
 for i in $NODES; do heard "$i" all >"$WORK/all.$i"; done
 same "each of the 120 was heard once" "120 120" "$(wc -l <"$WORK/all.$a") $(sort -u "$WORK/all.$a" | wc -l)"
 check "in the same order by those that stayed" cmp -s "$WORK/all.$a" "$WORK/all.$b"
-# Inboxes are in memory: a new process has what was applied since it began.
 tell "$a" all last >/dev/null
 for i in $NODES; do within 10 has_last "$i" || bad "n$i does not hear the last one"; heard "$i" all >"$WORK/all.$i"; done
-late=$(wc -l <"$WORK/all.$l")
-check "the leader that died heard the last $late in that order" cmp -s <(tail -n "$late" "$WORK/all.$a") "$WORK/all.$l"
+check "the leader that died has them all, in that order" cmp -s "$WORK/all.$a" "$WORK/all.$l"
 for i in $NODES; do
     check "those of one sender are in its order" cmp -s <(grep "^s$i-" "$WORK/all.$a") <(seq -f "s$i-%g" 40)
 done
@@ -100,6 +98,8 @@ for i in $NODES; do [ "$i" = "$f" ] || end 9 "$i"; done
 for kind in best_effort reliable uniform causal; do spread "$f" "$kind" alone >/dev/null || bad "$kind is not taken alone"; done
 sleep 1
 for kind in best_effort reliable causal; do same "$kind is heard by its sender alone" alone "$(heard "$f" "$kind" | tail -n 1)"; done
+says_so() { spread "$f" uniform later | json_holds .awaits_majority; }
+check "a uniform broadcast says that it waits for a majority" within 15 says_so
 heard "$f" uniform >"$WORK/uniform"
 check "uniform is not, without a majority" no_match -x alone "$WORK/uniform"
 same "without a majority nothing is said" 503 "$(status -X POST "$(url "$f")/broadcast?abstraction=atomic&timeout=2s" -d x)"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Watches, messages and global snapshots after a node was paused, restarted or lost its disk, with TLS and users.
+# Watches and links after a node was paused, restarted or lost its disk, with TLS and users.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
@@ -30,14 +30,9 @@ send_from() {
     local i
     for i in $NODES; do
         [ "$i" != "$1" ] || continue
-        many 20 "$(url "$1")/messages/n$i" -d old
+        many 20 "$(url "$1")/messages/n$i?delivery=reliable" -d old
         receive "$i" >/dev/null
     done
-}
-# Whether a snapshot is complete, and no node knows of more events of another node than that one does.
-snapshot() {
-    get -X POST "$(url "$1")/state/snapshot" | jq -c '.states as $states
-        | [.complete, all($states[].vector | to_entries[]; .value <= $states[.key].vector[.key])]'
 }
 is_connected() { get "$(url "$1")/state" | json_holds 'all(.links[]; .datagrams.rungs.perfect.acknowledged > 0)'; }
 restart() { # restart NODE [COMMAND...]: runs the command while the node is down
@@ -50,18 +45,15 @@ restart() { # restart NODE [COMMAND...]: runs the command while the node is down
 
 send_from 1
 restart 1
-get "$(url 2)/messages/n1" -d first >/dev/null
+get "$(url 2)/messages/n1?delivery=reliable" -d first >/dev/null
 same "the first message to a restarted node arrives" first "$(receive 1)"
 get "$(url 3)/broadcast?abstraction=best_effort" -d second >/dev/null
 same "and so does the first broadcast" second "$(receive 1)"
 
-send_from 2
-restart 2
-same "the first snapshot after a restart is complete and consistent" "[true,true]" "$(snapshot 3)"
-
 send_from 3
 restart 3 rm -r "$WORK/n3"
-same "also after the loss of a disk" "[true,true]" "$(snapshot 3)"
+get "$(url 2)/messages/n3?delivery=reliable" -d again >/dev/null
+same "also after the loss of a disk" again "$(receive 3)"
 
 get "$(url 2)/broadcast?abstraction=atomic&channel=c" -d third >/dev/null
 check "an atomic broadcast has its sender's timestamps" \

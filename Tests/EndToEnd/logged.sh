@@ -33,7 +33,8 @@ send 2 'a?delivery=logged&channel=other' three >/dev/null
 send 2 'a?delivery=logged' four >/dev/null
 same "by channel" three "$(bodies 1 'a?channel=other')"
 last=$(curl -s "$(url 1)/inbox/a" | jq -r '.items[-1].id')
-same "upto takes all before" 3 "$(get -X POST "$(url 1)/inbox/a/ack?upto=$last" | jq .acknowledged)"
+same "upto takes all before on its channel" 2 "$(get -X POST "$(url 1)/inbox/a/ack?upto=$last" | jq .acknowledged)"
+same "and leaves the others" three "$(bodies 3 'a?ack=auto')"
 send 2 'a?delivery=logged' five >/dev/null
 same "ack=auto takes what it shows" five "$(bodies 1 'a?ack=auto')"
 no_output "and shows it once" inbox_items 1 a

@@ -4,8 +4,12 @@
 . "$(dirname "$0")/lib.sh"
 start_all --enable-faults
 wait_ready
-send() { local from=$1 to=$2; shift 2; get -X POST "$(url "$from")/messages/n$to?$1" --data-binary "$2" | jq -r .id; } # send FROM TO QUERY BODY
-bodies() { get "$(url "$1")/inbox/n$1?channel=$2&max=1000" | jq -r '.items[].body'; }
+send() { # send FROM TO QUERY BODY: over a reliable link, unless the query has a delivery
+    local query=$3
+    [[ $query = *delivery=* ]] || query="$query&delivery=reliable"
+    get -X POST "$(url "$1")/messages/n$2?$query" --data-binary "$4" | jq -r .id
+}
+bodies() { get "$(url "$1")/inbox/n$1?channel=$2&max=1000" | jq -r '.items[].body // empty'; }
 has() { bodies "$1" "$2" | grep -qxF "$3"; }
 state() { get "$(url "$1")/messages/$2" | jq -r ".deliveries.n$3"; }
 is() { [ "$(state "$1" "$2" "$3")" = "$4" ]; }
@@ -22,7 +26,7 @@ check "the receiver's clock is beyond them" [ "$(clock 2)" -gt "$(jq '.items[0].
 same "it was only looked at" delivered "$(state 1 "$id" 2)"
 get -X POST "$(url 2)/inbox/n2/ack?id=$id" >/dev/null
 check "taken out: the sender hears of that, too" within 5 is 1 "$id" 2 acked
-keyed() { curl -s "$(url 1)/messages/n2?channel=keyed" -H 'Idempotency-Key: k' -d "$1" | jq -r '.id // .code'; }
+keyed() { curl -s "$(url 1)/messages/n2?channel=keyed&delivery=reliable" -H 'Idempotency-Key: k' -d "$1" | jq -r '.id // .code'; }
 first=$(keyed once)
 same "under a key it is sent once" "$first" "$(keyed once)"
 same "and nothing else is" idempotency_key_reused "$(keyed twice)"
@@ -33,13 +37,13 @@ same "to itself it is there at once" delivered "$(state 1 "$own" 1)"
 get "$(url 1)/inbox/n1?channel=self&ack=auto" >/dev/null
 same "and is taken" acked "$(state 1 "$own" 1)"
 seq 300 | jq -c '{to: "n2", channel: "list", body: "\(.)"}' | jq -s . >"$WORK/list"
-same "a list is taken whole" 300 "$(get "$(url 1)/messages" --json "@$WORK/list" | jq '.items | length')"
+same "a list is taken whole" 300 "$(get "$(url 1)/messages?delivery=reliable" --json "@$WORK/list" | jq '.items | length')"
 listed() { [ "$(bodies 2 list | sort -n | xargs)" = "$(seq 300 | xargs)" ]; }
 check "and comes whole" within 5 listed
 same "with a stranger in it nothing is sent" "participant_not_found 1" \
-    "$(curl -s "$(url 1)/messages" --json '[{"to":"n2","channel":"no","body":"x"},{"to":"stranger","body":"y"}]' | jq -r '"\(.code) \(.index)"')"
+    "$(curl -s "$(url 1)/messages?delivery=reliable" --json '[{"to":"n2","channel":"no","body":"x"},{"to":"stranger","body":"y"}]' | jq -r '"\(.code) \(.index)"')"
 same "so it comes to nobody" 0 "$(count 2 no)"
-all=$(get -X POST "$(url 3)/messages/*?channel=all" -d everybody | jq -r .id)
+all=$(get -X POST "$(url 3)/messages/*?channel=all&delivery=reliable" -d everybody | jq -r .id)
 both() { [ "$(get "$(url 3)/messages/$all" | jq -c '.deliveries')" = '{"n1":"delivered","n2":"delivered"}' ]; }
 check "to all others" within 5 both
 head -c 65536 /dev/urandom >"$WORK/big"
@@ -102,12 +106,37 @@ same "on its way" sent "$(state 1 "$late" 2)"
 check "one whose time is over is expired" within 5 is 1 "$short" 2 expired
 start 2 --enable-faults
 wait_ready
+shows_gap() { get "$(url "$1")/inbox/n$1?channel=$2" | json_holds "any(.items[]; .gap and .missed == $3)"; }
+check "the reader gets a gap for the expired one" within 20 shows_gap 2 away 1
 check "a stubborn one comes to the next process" within 20 has 2 away "are you back?"
 get "$(url 2)/inbox/n2?channel=away&ack=auto&max=1000" >/dev/null
 check "and is taken" within 5 is 1 "$again" 2 acked
 check "a reliable one is told to be lost" within 20 is 1 "$late" 2 lost
 send 1 2 "channel=away" "here you are" >/dev/null
 check "and the next one comes" within 5 has 2 away "here you are"
+
+# A full inbox drops what links have accepted, and says so in its place.
+head -c 60000 /dev/zero | tr '\0' x >"$WORK/filler"
+get -X PUT "$(url 2)/participants/slow?ttl=1h" >/dev/null
+to_slow() { get "$(url "$1")/messages/slow?delivery=reliable&ordering=fifo" --data-binary "$2"; }
+while to_slow 2 "@$WORK/filler" >/dev/null 2>&1; do :; done
+refused=0
+"$PARLEY_BIN" send slow - --delivery reliable --wait --endpoints "$(url 1)" <"$WORK/filler" >/dev/null 2>&1 || refused=$?
+same "parley send --wait fails for a dropped message" 1 "$refused"
+to_slow 1 "@$WORK/filler" >/dev/null
+to_slow 1 after >/dev/null
+ends_with_gap() {
+    get "$(url 2)/inbox/slow?max=1000" | json_holds '.items[-2:] | .[0].gap and .[0].missed == 2 and .[1].body == "after"'
+}
+check "the reader gets a gap before the next message" within 10 ends_with_gap
+is_redirected() { [ "$(status "$(url 3)/inbox/slow")" = 307 ]; }
+check "other nodes send the reader to the home" within 5 is_redirected
+same "a snapshot admits that it lacks them" '[false,["*->slow"]]' "$(get -X POST "$(url 3)/state/snapshot" | jq -c '[.complete, .open]')"
+end TERM 2
+start 2 --enable-faults
+wait_ready
+check "a restart of the home leaves a gap, at any node" json_holds '[.items[].gap] == [true]' \
+    <<<"$(get -L "$(url 3)/inbox/slow?wait=9s")"
 
 # In both directions, while a node that has no part in it is killed: no leader and no quorum is needed.
 end 9 3
@@ -119,7 +148,7 @@ check "both are delivered" within 5 is 1 "$one" 2 delivered
 check "and known to be" within 5 is 2 "$two" 1 delivered
 
 # The command line.
-said=$("$PARLEY_BIN" send n2 "by hand" --channel cli --ordering fifo --endpoints "$(url 1)" | jq -r .id)
+said=$("$PARLEY_BIN" send n2 "by hand" --channel cli --delivery reliable --ordering fifo --endpoints "$(url 1)" | jq -r .id)
 check "parley inbox" [ "$("$PARLEY_BIN" inbox n2 --channel cli --wait 5s --take --endpoints "$(url 2)" | jq -r '.items[0].body')" = "by hand" ]
 taken() { [ "$("$PARLEY_BIN" sent "$said" --endpoints "$(url 1)" | jq -r .deliveries.n2)" = acked ]; }
 check "parley sent" within 5 taken
@@ -136,5 +165,5 @@ refused "an unknown message" message_not_found "$(url 1)/messages/01JDABCDEFGHJK
 send 1 2 "channel=long&delivery=unreliable" "@$WORK/big" >/dev/null
 long() { [ "$(count 2 long)" -ge 1 ]; }
 check "a long unreliable one goes with the peer requests" within 5 long
-overfull() { for n in $(seq 20); do curl -s -m 5 -o "$WORK/answer" -w '%{http_code}\n' -X POST "$(url 1)/messages/n3" --data-binary "@$WORK/big"; done | sort | uniq -c | xargs; }
+overfull() { for n in $(seq 20); do curl -s -m 5 -o "$WORK/answer" -w '%{http_code}\n' -X POST "$(url 1)/messages/n3?delivery=reliable" --data-binary "@$WORK/big"; done | sort | uniq -c | xargs; }
 check "to a node that is gone a node does not keep without end ($(overfull))" [ "$(jq -r .code "$WORK/answer")" = queue_full ]

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Client processes with a name: found from every node, with an inbox and a state at their home, gone with their lease.
+# Client processes with a name: found from every node, with a replicated inbox and state, and a home for links.
 . "$(dirname "$0")/lib.sh"
 start_all
 wait_ready
@@ -19,9 +19,9 @@ same "a is registered" 201 "$(register 1 a?ttl=1h)"
 same "b is registered elsewhere" 201 "$(register 2 b?ttl=1h)"
 get "$(url 3)/messages/b?from=a&delivery=reliable&ordering=fifo" -d ping >/dev/null
 same "a message comes from a third node" ping "$(bodies 2 'b?wait=10s&ack=auto')"
-same "another node redirects to its home" 307 "$(status "$(url 1)/inbox/b")"
-get "$(url 3)/messages/b?from=a" -d pong >/dev/null
-same "which curl -L follows" pong "$(bodies 1 'b?wait=10s&ack=auto')"
+get "$(url 3)/messages/b?from=a&delivery=reliable" -d pong >/dev/null
+same "curl -L finds it through any node" pong "$(bodies 1 'b?wait=10s&ack=auto')"
+same "a node's inbox is read at that node" 307 "$(status "$(url 1)/inbox/n2")"
 
 # Found at once by everybody, renewed without moving, moved if asked to.
 for n in $(seq 20); do
@@ -36,9 +36,10 @@ left=$(send 2 a unread)
 check "a message waits at its home" within 5 is 2 "$left" a delivered
 same "moved" 200 "$(register 3 'a?ttl=1h&move')"
 same "its home is another one" n3 "$(home 2 a)"
-check "the sender of what was not taken out is told" within 5 is 2 "$left" a lost
-send 1 a "after the move" >/dev/null
-same "and messages come there" "after the move" "$(bodies 3 'a?wait=5s&ack=auto')"
+same "its messages have stayed" unread "$(bodies 1 'a?ack=auto')"
+check "and their sender sees them taken" within 5 is 2 "$left" a acked
+send 1 'a?delivery=reliable' "after the move" >/dev/null
+same "links deliver to the new home" "after the move" "$(bodies 3 'a?wait=5s&ack=auto')"
 
 # How far a message came, for each recipient by itself, two of them at the same node.
 register 2 'c?ttl=1h' >/dev/null
@@ -55,9 +56,7 @@ check "and the others" within 5 three '{"b":"acked","c":"acked","node:n2":"acked
 head -c 65000 /dev/zero | tr '\0' x >"$WORK/big"
 for n in $(seq 260); do get -X POST "$(url 2)/messages/c" --data-binary "@$WORK/big" >/dev/null || break; done 2>"$WORK/full"
 check "16 MiB are the limit ($n messages of 65,000 bytes)" [ $((n / 10)) = 25 ]
-refused "refused at its home" queue_full -X POST "$(url 2)/messages/c" --data-binary "@$WORK/big"
-far=$(send 1 c "@$WORK/big")
-check "and from elsewhere the sender is told" within 5 is 1 "$far" c refused
+for n in $NODES; do refused "refused at n$n" queue_full -X POST "$(url "$n")/messages/c" --data-binary "@$WORK/big"; done
 get "$(url 2)/inbox/c?ack=auto&max=1000" >/dev/null
 near=$(send 1 c "room again")
 check "until something is taken out" within 5 is 1 "$near" c delivered
@@ -74,16 +73,22 @@ refused "no JSON" bad_json -X PUT "$(url 3)/participants/a/state" --json '{"x":'
 { printf '"'; head -c 70000 /dev/zero | tr '\0' x; printf '"'; } >"$WORK/long"
 refused "too long" content_too_large -X PUT "$(url 3)/participants/a/state" -H 'Content-Type: application/json' --data-binary "@$WORK/long"
 
-# They end with their lease, with the connection that holds them, and when they are removed.
+# They end with their lease or the connection that holds them. Only a removal deletes their data.
 register 1 brief?ttl=1s >/dev/null
 get "$(url 1)/participants/brief/state" -X PUT --json '1' >/dev/null
 unread=$(send 2 brief "never read")
 gone() { [ "$(status "$(url "$1")/participants/$2")" = 404 ]; }
 check "gone with its lease" within 5 gone 3 brief
-check "the sender is told" within 5 is 2 "$unread" brief lost
-refused "its inbox is gone" participant_not_found "$(url 1)/inbox/brief"
-register 1 brief?ttl=1s >/dev/null
-same "who comes under the same name finds nothing of it" "null 0" "$(get "$(url 1)/participants/brief/state" | jq -c .state) $(get "$(url 1)/inbox/brief" | jq .depth)"
+refused "senders are then refused" participant_not_found "$(url 1)/messages/brief" -d x
+register 2 brief?ttl=2s >/dev/null
+contents() { echo "$(get "$(url 1)/participants/brief/state" | jq -c .state) $(get "$(url 1)/inbox/brief" | jq .depth)"; }
+same "it returns to its state and its messages" "1 1" "$(contents)"
+get "$(url 3)/inbox/brief?channel=none&wait=4s" >/dev/null
+same "a reader that waits renews it" 200 "$(status "$(url 1)/participants/brief")"
+get -X DELETE "$(url 1)/participants/brief" >/dev/null
+check "the sender learns of a removal" within 5 is 2 "$unread" brief lost
+register 1 brief?ttl=1m >/dev/null
+same "after which the next owner of the name finds nothing" "null 0" "$(contents)"
 curl -sN -X PUT "$(url 2)/participants/held?ttl=2s&hold&on_disconnect=revoke" >"$WORK/held" &
 held=$!
 known() { [ "$(status "$(url 3)/participants/$1")" = 200 ]; }
@@ -120,7 +125,7 @@ PARLEY_ENDPOINTS=$(url 1)
 "$PARLEY_BIN" participant register cli --ttl 1h --endpoints "$(url 3)" >/dev/null
 "$PARLEY_BIN" send cli hello --from shell >/dev/null
 taken() { "$PARLEY_BIN" inbox cli --wait 5s --take --json | jq -r '.items[].body'; }
-same "parley inbox follows to its home" hello "$(taken)"
+same "parley inbox" hello "$(taken)"
 "$PARLEY_BIN" participant state cli '{"step":3}' >/dev/null
 same "parley participant state" 3 "$("$PARLEY_BIN" participant state cli --json | jq .state.step)"
 same "parley participant list" cli "$("$PARLEY_BIN" participant list --json | jq -r '.items[].participant' | grep cli)"

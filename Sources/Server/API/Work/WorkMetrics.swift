@@ -1,10 +1,10 @@
 import Primitives
 import Store
 
-/// The metrics by task kind, queue and topic, in the Prometheus text format. They are not part of `/metrics`,
-/// which is public and must not reveal names.
+/// The metrics by task kind, queue, topic and inbox, in the Prometheus text format. They are not part of
+/// `/metrics`, which is public and must not reveal names.
 struct WorkMetrics {
-    /// The maximum number of kinds, of queues, of topics and of subscribers.
+    /// The maximum number of resources of each kind.
     private static let nameLimit = 1_000
 
     private(set) var text: [UInt8] = []
@@ -38,9 +38,9 @@ struct WorkMetrics {
             guard let oldest = keyspace.oldestMessage(of: queue) else { continue }
             sample(["queue": queue.name], oldest.milliseconds / 1_000)
         }
-        let topicNames: Int = addTopics(of: keyspace)
+        let readers: Int = max(addTopics(of: keyspace), addInboxes(of: keyspace))
         begin("parley_work_metrics_truncated", "gauge", "1 if there are too many resources to list.")
-        sample([:], max(kinds.count, readable.count, topicNames) > Self.nameLimit ? 1 : 0)
+        sample([:], max(kinds.count, readable.count, readers) > Self.nameLimit ? 1 : 0)
     }
 
     /// Returns the number of topics or of subscribers, whichever is greater.
@@ -65,6 +65,18 @@ struct WorkMetrics {
         begin("parley_subscriber_gap", "gauge", "1 if retention has removed messages that it has not read.")
         for item in lags { sample(["topic": item.topic, "subscriber": item.name], item.lag.hasGap ? 1 : 0) }
         return max(readable.count, all.count)
+    }
+
+    /// Returns the number of inboxes that have messages.
+    private mutating func addInboxes(of keyspace: Keyspace) -> Int {
+        let all: [(name: String, lag: CursorLag)] = keyspace.inboxLags(limit: Self.nameLimit + 1)
+        begin("parley_inbox_messages", "gauge", "Logged messages that are not consumed.")
+        for (name, lag) in all.prefix(Self.nameLimit) { sample(["participant": name], lag.count) }
+        begin("parley_inbox_oldest_message_timestamp_seconds", "gauge", "When the oldest of those was sent.")
+        for (name, lag) in all.prefix(Self.nameLimit) {
+            if let oldest = lag.oldest { sample(["participant": name], oldest.milliseconds / 1_000) }
+        }
+        return all.count
     }
 
     private mutating func begin(_ name: String, _ type: String, _ help: String) {

@@ -422,6 +422,14 @@ groups:
           summary: "The topic {{ $labels.topic }} has removed messages that the subscriber {{ $labels.subscriber }} has not acknowledged."
           impact: The subscriber gets a gap marker in their place.
           action: Rebuild the consumer's state from its source. Make it faster, or raise --retention or --max-bytes with parley topic set.
+      - alert: ParleyInboxBehind
+        expr: time() - max without (instance) (parley_inbox_oldest_message_timestamp_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The participant {{ $labels.participant }} is {{ $value | humanizeDuration }} behind in its inbox."
+          impact: Its messages are processed late. When the inbox is full, its senders are rejected.
+          action: parley inbox NAME shows the messages. Check that the reader runs and acknowledges, or delete an abandoned inbox with parley participant remove.
       - alert: ParleyFaultsActive
         expr: parley_faults_active > 0
         for: 10m

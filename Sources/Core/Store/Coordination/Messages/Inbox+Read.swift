@@ -9,6 +9,19 @@ extension Keyspace {
     /// Returns the inboxes that have content, in name order.
     package func inboxes(limit: Int) -> [Inbox] { coordination.resources(.inbox, after: nil, limit: limit) }
 
+    /// Returns the backlogs of the first inboxes that have one, and that the reader may see.
+    package func inboxLags(limit: Int) -> [(name: String, lag: CursorLag)] {
+        var lags: [(name: String, lag: CursorLag)] = []
+        coordination.forEach(RowKey(.inbox)) { _, value in
+            let inbox: Inbox = Coordination.decode(value)
+            if inbox.messages.count > 0, allowsReader(RequiredPermission(.read, .participants, inbox.name)) {
+                lags.append((inbox.name, lag(after: inbox.messages.floor, in: inbox.messages)))
+            }
+            return lags.count < limit
+        }
+        return lags
+    }
+
     /// No message has a greater offset.
     package var lastOffset: UInt64 { coordination.lastToken }
 
