@@ -39,7 +39,7 @@ public enum ClockError: Error, Sendable, Equatable {
     /// The received hybrid time is too far ahead of this machine's clock. Either the sender's clock or this
     /// one is wrong, and adopting a wrong time would spread it to all nodes.
     case ahead(milliseconds: Int64, limit: Instant.TimeAmount)
-    /// A counter is implausibly large: it has reached ``ProcessClocks/maxCount``.
+    /// A counter is implausibly large: see ``ProcessClocks/maxObservedCount``.
     case tooLarge(ClockKind)
     /// The merged vector would exceed the maximum number of processes.
     case tooManyProcesses
@@ -51,6 +51,13 @@ public struct ProcessClocks: Sendable {
     /// The maximum event count. JSON numbers up to this value are exact in all implementations (RFC 8259,
     /// section 6).
     public static let maxCount: UInt64 = (1 << 53) - 1
+    /// The largest count to which a client can move a clock. It leaves space for the events that follow.
+    public static let maxObservedCount: UInt64 = 1 << 52
+    /// The largest count to which a peer can move a clock. No peer reaches it by counting.
+    private static let maxMergedCount: UInt64 = 3 << 51
+    /// A count at most this far ahead of the local one is accepted even above those limits, so that clients
+    /// can pass on the timestamps of a clock that has crossed them.
+    private static let maxStep: UInt64 = 1 << 20
 
     /// The name that identifies this process in vector timestamps.
     public let name: String
@@ -73,6 +80,23 @@ public struct ProcessClocks: Sendable {
         self.maximumSkew = maximumSkew
     }
 
+    /// Continues after the marks of an earlier process.
+    public mutating func restore(_ marks: ClockMarks, at wall: WallTime) {
+        lamport = max(lamport, marks.lamport)
+        for (process, count) in marks.vector { vector.raise(process, to: count) }
+        if marks.hybrid.wall.milliseconds <= wall.milliseconds + ClockMarks.maxLead {
+            hybrid = max(hybrid, marks.hybrid)
+        }
+        guard !marks.isExact else { return }
+        hybrid = max(
+            hybrid, HybridTime(WallTime(milliseconds: wall.milliseconds + ClockMarks.restartLead + 1)))
+    }
+
+    /// Whether the hybrid clock is so far ahead of the wall clock that only a mark carries it over a crash.
+    public func isAhead(of wall: WallTime) -> Bool {
+        hybrid.wall.milliseconds > wall.milliseconds + ClockMarks.restartLead
+    }
+
     /// The timestamps of the last event.
     public var stamp: Stamp { Stamp(lamport: lamport, hybrid: hybrid, vector: vector) }
 
@@ -86,16 +110,49 @@ public struct ProcessClocks: Sendable {
     /// - Throws: ``ClockError`` if the stamp is rejected. The clocks are then unchanged.
     public mutating func observe(_ stamp: Stamp, at wall: WallTime) throws(ClockError) {
         if let hybrid = stamp.hybrid { try check(hybrid, at: wall) }
-        if let lamport = stamp.lamport, lamport >= Self.maxCount { throw .tooLarge(.lamport) }
-        guard stamp.vector?.counts.values.allSatisfy({ $0 < Self.maxCount }) ?? true else {
-            throw .tooLarge(.vector)
+        let limit: UInt64 = Self.maxObservedCount
+        guard Self.accepts(stamp.lamport ?? 0, after: lamport, limit: limit) else {
+            throw .tooLarge(.lamport)
+        }
+        for (process, count) in stamp.vector?.counts ?? [:] {
+            guard Self.accepts(count, after: vector[process], limit: limit) else { throw .tooLarge(.vector) }
         }
         let merged = stamp.vector.map { vector.merged(with: $0) } ?? vector
-        guard merged.counts.count + (merged[name] == 0 ? 1 : 0) <= VectorTime.maxProcesses else {
-            throw .tooManyProcesses
-        }
+        let size: Int = merged.counts.count + (merged[name] == 0 ? 1 : 0)
+        guard size <= max(VectorTime.maxProcesses, vector.counts.count) else { throw .tooManyProcesses }
         advance(
             to: max(lamport, stamp.lamport ?? 0), max(hybrid, stamp.hybrid ?? hybrid), merged, at: wall)
+    }
+
+    /// Advances the clocks for the receipt of a peer's message. Each clock, and each entry of the vector, is
+    /// merged separately.
+    ///
+    /// - Returns: The reason why a part of the stamp was ignored, if one was.
+    public mutating func merge(_ stamp: Stamp, at wall: WallTime) -> ClockError? {
+        var rejection: ClockError?
+        var merged: VectorTime = vector
+        for (process, count) in stamp.vector?.counts ?? [:] {
+            if !Self.accepts(count, after: vector[process], limit: Self.maxMergedCount) {
+                rejection = .tooLarge(.vector)
+            } else if merged[process] == 0, merged.counts.count >= 2 * VectorTime.maxProcesses {
+                // The limit is twice that of clients, whose names must not crowd out those of nodes.
+                rejection = .tooManyProcesses
+            } else {
+                merged.raise(process, to: count)
+            }
+        }
+        var count: UInt64 = stamp.lamport ?? 0
+        if !Self.accepts(count, after: lamport, limit: Self.maxMergedCount) {
+            (count, rejection) = (0, .tooLarge(.lamport))
+        }
+        var time: HybridTime = stamp.hybrid ?? hybrid
+        do throws(ClockError) { try check(time, at: wall) } catch { (time, rejection) = (hybrid, error) }
+        advance(to: max(lamport, count), max(hybrid, time), merged, at: wall)
+        return rejection
+    }
+
+    private static func accepts(_ count: UInt64, after current: UInt64, limit: UInt64) -> Bool {
+        count <= max(limit, current + maxStep) && count < maxCount
     }
 
     /// Returns the hybrid timestamp for an outgoing internal message between nodes. Internal messages do not
@@ -114,6 +171,8 @@ public struct ProcessClocks: Sendable {
     }
 
     private func check(_ time: HybridTime, at wall: WallTime) throws(ClockError) {
+        // A time that this clock has already reached cannot move it.
+        guard time > hybrid else { return }
         let (ahead, overflowed) = time.wall.milliseconds.subtractingReportingOverflow(wall.milliseconds)
         guard time.wall <= wall || !overflowed && ahead <= Int64(maximumSkew.milliseconds) else {
             throw .ahead(milliseconds: overflowed ? .max : ahead, limit: maximumSkew)

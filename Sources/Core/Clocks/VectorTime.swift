@@ -39,6 +39,11 @@ public struct VectorTime: Hashable, Sendable {
         return merged
     }
 
+    /// Raises one entry, even beyond ``maxProcesses`` entries.
+    mutating func raise(_ process: String, to count: UInt64) {
+        if count > self[process] { counts[process] = count }
+    }
+
     mutating func increment(_ process: String) { counts[process, default: 0] += 1 }
 }
 

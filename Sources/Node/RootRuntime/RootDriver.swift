@@ -91,6 +91,7 @@ package final class RootDriver: EnvironmentAccess {
 
     package func finishJobs() {
         peers.stop()
+        clocks.storeFinalValues()
         for executor in executors { executor.finish() }
     }
 

@@ -76,8 +76,7 @@ package struct RequestServices {
         quorum = QuorumMonitor(
             environment: environment, core: core, node: shared.node, lagTracker: lagTracker)
         tracer = RequestTracer(environment: environment)
-        clocks = ClockService(
-            environment: environment, core: core, node: shared.node, processID: shared.processID)
+        clocks = ClockService(environment: environment, core: core, shared: shared)
         let scheduler: CallScheduler = CallScheduler(
             namespace: environment.account.namespace, node: shared.scheduler)
         buffers = ResponseBuffers(environment: environment, transport: shared.transport, scheduler: scheduler)

@@ -110,7 +110,7 @@ extension HTTPAPI {
             .with("ahead_ms", .number(UInt64(max(0, ahead))))
             .with("max_clock_skew_ms", .number(UInt64(max(0, maximum.milliseconds))))
         case .tooLarge(let kind):
-            return .invalid(kind.rawValue, "must be at most \(ProcessClocks.maxCount - 1)")
+            return .invalid(kind.rawValue, "must be at most \(ProcessClocks.maxObservedCount)")
         case .tooManyProcesses:
             return .invalid("vector", "would exceed the limit of \(VectorTime.maxProcesses) processes")
         }

@@ -388,7 +388,7 @@ enum Help {
             curl $P/clock/observe --json '{"lamport":900}'       merge a received timestamp; also hlc and vector
             curl $P/clock/compare --json '{"a":{"vector":{"n1":2}},"b":{"vector":{"n2":1}}}'    concurrent
 
-            Logical clocks are local to this node and reset when it restarts. Its own vector entry starts at the
+            Logical clocks are local to this node and continue after a restart. Its vector entry starts at the
             time in microseconds. A hybrid time more than 10 s ahead of the node's clock is rejected with 400
             clock_ahead. Any request may carry a hybrid time, and its response has a later one:
             curl -i -X PUT -H 'Parley-Clock: 2026-11-22T10:52:33.120Z/0003' $P/kv/a -d 1
