@@ -62,6 +62,31 @@ private struct Surprise: Error {}
         #expect(response?.code == code, "\(target): \(response?.text ?? "taken")")
     }
 
+    @Test func `a position is accepted wherever an event ID is`() throws {
+        var query = EventQuery(topic: nil, after: nil)
+        query.cursor = EventCursor("e1-9-7.2-a-1_ff")
+        guard case .list(query, _) = try ask(.get, "/events?after=e1-9-7.2-a-1_ff").action,
+            case .follow(query, .lines, _, _) = try ask(.get, "/events?from=e1-9-7.2-a-1_ff").action,
+            case .follow(query, .lines, _, _) =
+                try ask(.get, "/events?after=1-9-1", ["Last-Event-ID": "e1-9-7.2-a-1_ff"]).action
+        else { throw Surprise() }
+    }
+
+    @Test(arguments: [(3, 4_096, true), (200, 1, true), (200, 4_096, false)])
+    func `an event carries the vector clock if it fits`(nodes: Int, bytes: Int, fits: Bool) throws {
+        let vector = VectorTime(Dictionary(uniqueKeysWithValues: (1...nodes).map { ("n\($0)", 1 << 50) }))
+        let stamp = Stamp(lamport: 7, hybrid: HybridTime(WallTime(milliseconds: 5)), vector: vector)
+        var events = Gossip.EventGossip(localID: NodeID(1), process: 9, peers: [], seed: 1, at: .zero)
+        var effects: [Gossip.EventGossip.Effect] = []
+        let payload = [UInt8](repeating: 1, count: bytes)
+        let id = try events.publish(
+            topic: "t", body: EventStamp.encode(stamp, before: payload), ttl: .seconds(1), at: .zero,
+            into: &effects)
+        let opened = try #require(events.event(id).flatMap(EventStamp.decode))
+        #expect(opened.event.body == payload && opened.stamp.lamport == 7)
+        #expect(opened.stamp.vector == (fits ? vector : nil))
+    }
+
     @Test func `an event body is limited to 4 KiB`() throws {
         let body = String(repeating: "x", count: 4_096)
         _ = try ask(.post, "/events/t", body: body)

@@ -19,12 +19,14 @@ check "within seconds" shown '.infection_ms.p99 < 5000 and .infection_ms.p50 <= 
 same "another node knows of itself only" 'own ["n3"]' "$(get "$(url 3)/events/$id" | jq -rc '.coverage + " " + (.reached | tostring)')"
 clock() { get "$(url "$1")/clock" | jq .lamport; }
 check "the receiver's Lamport clock is beyond the event's" [ "$(clock 3)" -gt "$(jq .lamport "$WORK/shown")" ]
+vector_merged() { [ "$(get "$(url 3)/clock" | jq .vector.n1)" -ge "$(jq .vector.n1 "$WORK/shown")" ]; }
+check "and so is its vector clock" vector_merged
 head -c 4096 /dev/urandom >"$WORK/big"
 get -X POST "$(url 2)/events/big" --data-binary "@$WORK/big" >/dev/null
 got_big() { get "$(url 3)/events?topic=big" | jq -r '.items[0].body_b64' | base64 -d 2>/dev/null | cmp -s - "$WORK/big"; }
 check "4 KiB of any bytes, in several datagrams" within 10 got_big
 
-# Streams, and going on where one stopped, on the same node.
+# Streams, and going on where one stopped.
 curl -sN -m 20 -H 'Accept: text/event-stream' "$(url 2)/events?topic=s&max=3" >"$WORK/stream" &
 stream=$!
 sleep 0.3
@@ -35,6 +37,9 @@ second=$(grep '^id: ' "$WORK/stream" | sed -n 2p | cut -c5-)
 third=$(grep '^data: ' "$WORK/stream" | sed -n 3p | cut -c7- | jq -r .body)
 resumed() { curl -sN -m 5 "$@" "$(url 2)/events?topic=s&max=1&wait=2s" | jq -r '.body // "missed"' | head -n 1; }
 same "and goes on after the second" "$third" "$(resumed -H "Last-Event-ID: $second")"
+elsewhere() { curl -sN -m 10 -H "Last-Event-ID: $second" "$(url 3)/events?topic=s&max=1&wait=8s" | jq -r .body; }
+same "also on another node" "$third" "$(elsewhere)"
+same "and after an event's id" "$third" "$(resumed -H "Last-Event-ID: $(grep '^data: ' "$WORK/stream" | sed -n 2p | cut -c7- | jq -r .id)")"
 same "an id that is not known is told" missed "$(resumed -H 'Last-Event-ID: 1-ffff-99')"
 same "lines for as long as asked for" "s1 s2 s3" "$(curl -sN -m 10 "$(url 3)/events?topic=s&wait=3s" | jq -r .body | sort | xargs)"
 
@@ -64,12 +69,19 @@ for i in $NODES; do
     check "healed: n$i has the minority's" within 20 has "$i" split minority
     check "healed: n$i has the majority's" within 20 has "$i" split majority
 done
+get "$(url "$a")/events?topic=split&max=1" >"$WORK/first"
+after_first() { get "$(url "$1")/events?topic=split&after=$(jq -r .position "$WORK/first")" | jq -c '[.items[].body]'; }
+for i in $NODES; do same "a position means the same on n$i, whatever its order" '["majority"]' "$(after_first "$i")"; done
 end 9 "$b"
 publish "$a" away "while it was down" >/dev/null
 start "$b" --enable-faults
 wait_ready
 check "a node that was killed gets what it missed" within 20 has "$b" away "while it was down"
 check "and what it had" within 20 has "$b" deploy v42
+caught_up() { [ "$(after_first "$b")" = '["majority"]' ]; }
+check "a position survives the restart" within 20 caught_up
+lacks_marker() { ! grep -qE '"(gap|missed)"' <<<"$(get "$@")"; }
+for i in $NODES; do check "n$i has lost nothing, and shows no gap" lacks_marker "$(url "$i")/events"; done
 
 # Bad input.
 refused() { local name=$1 code=$2; shift 2; same "$name" "$code" "$(curl -s -m 10 "$@" | jq -r .code)"; }
@@ -81,6 +93,42 @@ refused "two days" bad_duration -X POST "$(url 1)/events/t?ttl=48h" -d x
 refused "an id that is none" bad_request "$(url 1)/events?after=nonsense"
 refused "an event that is not here" event_not_found "$(url 1)/events/1-18f2a-7"
 refused "only some nodes" not_implemented -X POST "$(url 1)/events/t?scope=n1" -d x
-full() { for n in $(seq 600); do curl -s -m 5 -o "$WORK/answer" -w '%{http_code}\n' -X POST "$(url 1)/events/t$n" -d x; done | sort | uniq -c | xargs; }
-check "a node does not publish without end ($(full))" [ "$(jq -r .code "$WORK/answer")" = queue_full ]
-check "it is counted" [ "$(get "$(url 1)/metrics" | awk '$1 == "parley_events_total{event=\"published\"}" { print $2 }')" -ge 500 ]
+
+# A full store evicts, and readers see where. Node 3 never gets the first events.
+position=$(get "$(url 1)/events" | jq -r .position)
+isolate() { get -o /dev/null -X POST "$(url 1)/faults/partition?ttl=60s" --json '{"groups":[["n3"],["n1","n2"]]}'; }
+heal() { for i in $NODES; do get -o /dev/null -X DELETE "$(url "$i")/faults"; done; }
+isolate
+check "a node publishes more than it stores" many 1100 "$(url 1)/events/flood" -d x
+flood() { get "$(url "$1")/events?topic=flood&wait=0s${2:+&$2}" | jq -rs '"\(.[0].gap) \(map(select(.id)) | length)"'; }
+same "a reader that resumes gets a gap and the rest" "true 1024" "$(flood 1 "after=$position")"
+same "and so does a new reader" "true 1024" "$(flood 1)"
+same "a list starts with it" '{"gap":true,"origin":"n1"}' "$(get "$(url 1)/events?topic=flood" | jq -c '.items[0]')"
+same "it is a server-sent event" "event: gap" \
+    "$(get -H 'Accept: text/event-stream' "$(url 1)/events?topic=flood&max=1" | grep '^event:' | sed -n 1p)"
+check "a reader of another topic gets none" lacks_marker "$(url 1)/events?topic=deploy&after=$position"
+same "parley events list gets all pages" 1025 \
+    "$("$PARLEY_BIN" events list --topic flood --endpoints "$(url 1)" 2>/dev/null | jq '.items | length')"
+same "parley events follow prints the gap" "true null" \
+    "$("$PARLEY_BIN" events follow --topic flood --max 1 --endpoints "$(url 1)" 2>/dev/null | jq .gap | xargs)"
+complete() { [[ $(flood "$1" "after=$position") =~ ^(true\ 1024|null\ 1100)$ ]]; }
+check "a peer catches up" within 40 complete 2
+heal
+check "a node that was cut off shows a gap for what never arrived" within 60 complete 3
+
+# The events of an origin that has died, and then been removed.
+isolate
+publish 1 farewell last >/dev/null
+check "one peer has the event" within 20 has 2 farewell last
+end 9 1
+NODES="2 3"
+get -o /dev/null -X DELETE "$(url 2)/faults"
+get -o /dev/null -X DELETE "$(url 3)/faults"
+check "the other gets it without the origin" within 30 has 3 farewell last
+check "the origin is removed" within 20 get -o /dev/null -X DELETE "$(url 2)/members/n1"
+knows_removal() { grep -q 'n1 is no longer a member' "$WORK/n3.log"; }
+check "and the node knows it" within 10 knows_removal
+end TERM 3
+NODES="1 2 3" start 3 --enable-faults
+wait_ready
+check "a node that lacks the event of a removed origin still gets it" within 60 has 3 farewell last

@@ -213,28 +213,15 @@ import Testing
         #expect(publish("t", EventOptions.maxBodyBytes + 1) == .bodyTooLong)
         #expect(publish("t", 1, .zero) == .badTTL)
         #expect(publish("t", 1, .seconds(86_401)) == .badTTL)
-        for _ in 0..<4 { #expect(publish("t", 1) == nil) }
-        #expect(publish("t", 1) == .tooMany)
+        for _ in 0..<20 { #expect(publish("t", 1) == nil) }
         for counter in 1...100 as ClosedRange<UInt64> { _ = receive(.part(part(counter)), by: &node) }
-        #expect(node.stored.count == 8 && node.counters.evicted == 96)
+        #expect(node.stored.count == 8 && node.counters.evicted == 112)
         let large = [UInt8](repeating: 1, count: 900)
         for counter in 101...200 as ClosedRange<UInt64> {
             _ = receive(.part(part(counter, body: large)), by: &node)
         }
         #expect(node.stored.count == 8)
         #expect(node.storedBytes == node.stored.reduce(0) { $0 + $1.body.count + $1.topic.utf8.count })
-        // A node's own events may use only half of the byte limit.
-        var heavy = make(options)
-        let largeBody = [UInt8](repeating: 0, count: 3_999)
-        _ = try heavy.publish(topic: "t", body: largeBody, ttl: .seconds(9), at: .zero, into: &effects)
-        #expect(throws: EventRejection.tooMany) {
-            try heavy.publish(
-                topic: "t", body: [UInt8](repeating: 0, count: 1_000), ttl: .seconds(9), at: .zero,
-                into: &effects)
-        }
-        _ = try heavy.publish(
-            topic: "t", body: [UInt8](repeating: 0, count: 999), ttl: .seconds(9), at: .zero, into: &effects)
-        #expect(heavy.lastPosition == 2 && heavy.lastDroppedPosition == 0)
         options.maxBytes = 3_000
         var small = make(options)
         for counter in 1...10 as ClosedRange<UInt64> {
@@ -247,7 +234,7 @@ import Testing
         var node = make()
         for counter in 1...5 as ClosedRange<UInt64> { _ = receive(.part(part(counter)), by: &node) }
         var seen = SeenCounters()
-        for counter in [1, 2, 4] as [UInt64] { _ = seen.insert(counter) }
+        for counter in [1, 2, 4] as [UInt64] { seen.formUnion(counter...counter) }
         let stream = EventStream(origin: NodeID(2), process: 5)
         func ask(_ first: EventStream, _ last: EventStream, wantsAnswer: Bool) throws -> [EventMessage] {
             let digest = EventDigest(
@@ -322,29 +309,41 @@ import Testing
         #expect(streams.count == 299 && Set(streams).count == 299 && ends.count > 3)
     }
 
-    @Test func `only events from a node's last two processes are accepted`() {
+    @Test func `a node's last eight processes are tracked once their events have expired`() {
         var node = make()
-        for process in [5, 6, 7] as [UInt64] {
+        for process in 5...13 as ClosedRange<UInt64> {
             #expect(delivered(receive(.part(part(1, process: process)), by: &node)).count == 1)
         }
+        var effects: [EventGossip.Effect] = []
+        node.wake(at: .zero + .seconds(1), into: &effects)
+        #expect(node.records.count == 9)
+        node.wake(at: .zero + .seconds(61), into: &effects)
         #expect(delivered(receive(.part(part(2, process: 5)), by: &node)).isEmpty)
-        #expect(node.counters.stale == 1 && node.seen.count == 2)
+        #expect(node.counters.stale == 1 && node.records.count == 8)
         #expect(delivered(receive(.part(part(2, process: 6)), by: &node)).count == 1)
         // Events from this node's previous process are new to the current one.
         #expect(delivered(receive(.part(part(1, origin: 1, process: 0)), by: &node)).count == 1)
-        #expect(delivered(receive(.part(part(9, origin: 99)), by: &node)).isEmpty)
-        #expect(node.counters.unknownOrigins == 1)
+    }
+
+    @Test func `a peer's relay of a removed node's event is accepted once`() {
+        var node = make()
+        _ = receive(.part(part(1)), by: &node)
+        #expect(node.remove(NodeID(2)) == true)
+        #expect(delivered(receive(.part(part(1)), by: &node)).isEmpty)
+        #expect(delivered(receive(.part(part(2)), by: &node)).count == 1)
     }
 
     @Test func `seen counters are stored as ranges, and the lowest gap is dropped at the limit`()
         throws
     {
         var seen = SeenCounters()
-        for counter in [5, 3, 4, 1, 9] as [UInt64] { #expect(seen.insert(counter) == 0) }
+        for counter in [5, 3, 4, 1, 9] as [UInt64] { #expect(seen.formUnion(counter...counter) == nil) }
         #expect(seen.ranges == [1...1, 3...5, 9...9])
         #expect(seen.contains(4) && !seen.contains(2) && !seen.contains(10))
         var given: UInt64 = 0
-        for step in 0..<100 as Range<UInt64> { given += seen.insert(100 + 2 * step) }
+        for step in 0..<100 as Range<UInt64> {
+            if seen.formUnion((100 + 2 * step)...(100 + 2 * step)) != nil { given += 1 }
+        }
         #expect(seen.ranges.count == SeenCounters.maxRanges && given > 0 && seen.contains(2))
         var writer = ByteWriter()
         seen.encode(into: &writer)
@@ -378,20 +377,6 @@ import Testing
             if random.next(below: 10) == 0 { node.wake(at: node.deadline, into: &effects) }
         }
         #expect(node.counters.malformed > 10_000)
-    }
-
-    @Test func `stored events can be listed by topic and after an index`() {
-        var node = make()
-        for counter in 1...6 as ClosedRange<UInt64> {
-            _ = receive(.part(part(counter, topic: counter % 2 == 0 ? "even" : "odd")), by: &node)
-        }
-        func counters(_ topic: String?, _ index: UInt64, _ limit: Int) -> [UInt64] {
-            node.stored(topic: topic, after: index, limit: limit).map(\.id.counter)
-        }
-        #expect(counters(nil, 0, 100) == [1, 2, 3, 4, 5, 6])
-        #expect(counters("odd", 1, 100) == [3, 5])
-        #expect(counters("even", 0, 2) == [2, 4])
-        #expect(counters("none", 0, 2).isEmpty)
     }
 
     @Test func `event gossip peers can be added and removed`() {

@@ -47,11 +47,14 @@ struct Listing {
         if lastPage["missed"] != nil { printWarning("records may be missing: the node has discarded them") }
         for text in lastPage.missingNodes { printWarning(text) }
         let found: [JSONValue] = lastPage.items(field) ?? []
+        if found.contains(where: { $0["gap"]?.bool == true && $0["origin"] != nil }) {
+            printWarning("gap: some events were lost")
+        }
         items += found
         responses += 1
         // A filtered page may be empty, and still have a successor.
         next =
-            paging == .afterID && found.count == Self.pageSize
+            paging == .afterID && found.count == Self.pageSize && lastPage["position"] == nil
             ? found.last?.text("id") : lastPage.text("next")
     }
 

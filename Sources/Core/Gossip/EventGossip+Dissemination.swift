@@ -57,7 +57,8 @@ extension EventGossip {
     // MARK: Receiving
 
     mutating func handle(_ part: EventFragment, at now: Instant, into effects: inout [Effect]) {
-        guard origins.contains(part.id.origin) else {
+        // The origin may have left the cluster, or have joined without this node knowing yet.
+        guard hasSpace(for: part.id.stream) else {
             counters.unknownOrigins += 1
             return
         }
@@ -108,7 +109,8 @@ extension EventGossip {
         var digest = EventDigest(wantsReply: wantsReply, first: cursor, last: .last, streams: [])
         // The header is a kind, a Boolean, and four varints of at most ten bytes each.
         var size = 42
-        for (stream, counters) in seen where stream >= cursor {
+        for record in records where record.stream >= cursor && !record.seen.ranges.isEmpty {
+            let (stream, counters): (EventStream, SeenCounters) = (record.stream, record.seen)
             var writer = ByteWriter(capacity: 32)
             counters.encode(into: &writer)
             size += 20 + writer.count
@@ -126,6 +128,7 @@ extension EventGossip {
     mutating func handleDigest(
         _ digest: EventDigest, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
+        expectEvents(in: digest, at: now)
         let theirs = Dictionary(digest.streams.map { ($0.stream, $0.seen) }) { first, _ in first }
         var budget = EventOptions.maxDatagramsPerRepair
         for index in entries.indices {
@@ -152,7 +155,9 @@ extension EventGossip {
         for index in entries.indices {
             guard let due = entries[index].receipt, due.at <= now else { continue }
             let event = entries[index].event
-            guard receipts[event.id.origin, default: []].count < EventMessage.maxReceipts else { continue }
+            guard origins.contains(event.id.origin),
+                receipts[event.id.origin, default: []].count < EventMessage.maxReceipts
+            else { continue }
             receipts[event.id.origin, default: []].append(
                 EventReceipt(
                     process: event.id.process, counter: event.id.counter, hops: event.hops, age: event.age))

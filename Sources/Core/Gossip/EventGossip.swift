@@ -47,7 +47,8 @@ public struct EventGossip: Sendable {
     /// The stored events, in arrival order.
     var entries: [StoredEvent] = []
     var storedBytes = 0
-    var seen: [(stream: EventStream, counters: SeenCounters)] = []
+    /// Sorted by stream.
+    var records: [StreamRecord] = []
     var partial: [Partial] = []
     var peers: [NodeID]
     var origins: Set<NodeID>
@@ -57,9 +58,8 @@ public struct EventGossip: Sendable {
     /// from here when not all streams fit into one datagram.
     var cursor = EventStream.first
     private var published: UInt64 = 0
-    /// The positions, in this node's arrival order, of the newest event received and of the newest event
-    /// dropped from the store. A reader whose position is before `lastDroppedPosition` has missed events.
-    public private(set) var lastPosition: UInt64 = 0, lastDroppedPosition: UInt64 = 0
+    /// Increases whenever readers have a new event or gap; see ``Event/position``.
+    public internal(set) var lastPosition: UInt64 = 0
     private let addressOnly = AddressOnlyMarker()
 
     /// Creates an empty store that exchanges events with the given peers.
@@ -83,7 +83,8 @@ public struct EventGossip: Sendable {
         deadline = now + random.next(in: .zero..<options.round)
     }
 
-    /// Publishes an event. It is delivered locally at once, and pushed to peers in the next round.
+    /// Publishes an event. It is delivered locally at once, and pushed to peers in the next round. A full
+    /// store evicts its oldest events.
     ///
     /// - Parameters:
     ///   - topic: At most ``EventOptions/maxTopicBytes`` bytes.
@@ -96,11 +97,6 @@ public struct EventGossip: Sendable {
         guard body.count <= EventOptions.maxBodyBytes else { throw .bodyTooLong }
         guard ttl.milliseconds > 0, ttl <= EventOptions.maxTTL else { throw .badTTL }
         expire(at: now)
-        let ownEvents = entries.filter { $0.event.id.stream == localStream }.map(\.event)
-        let bytes = ownEvents.reduce(topic.utf8.count + body.count) {
-            $0 + $1.topic.utf8.count + $1.body.count
-        }
-        guard ownEvents.count < options.maxEvents / 2, bytes <= options.maxBytes / 2 else { throw .tooMany }
         published += 1
         counters.published += 1
         let id = EventID(origin: localID, process: process, counter: published)
@@ -139,6 +135,8 @@ public struct EventGossip: Sendable {
         deadline = now + options.round
         rounds += 1
         expire(at: now)
+        abandonMissingEvents(at: now)
+        forgetOldStream(at: now)
         push(at: now, into: &effects)
         sendReceipts(at: now, into: &effects)
         if options.compareEvery > 0, rounds % UInt64(options.compareEvery) == 0, !peers.isEmpty {
@@ -154,7 +152,7 @@ public struct EventGossip: Sendable {
         self.peers = Set(peers).intersection(origins).subtracting([localID]).sorted()
     }
 
-    /// The peers whose events are accepted.
+    /// The peers whose datagrams are accepted.
     public var known: Set<NodeID> { origins.subtracting([localID]) }
 
     /// Adds a peer. Returns false if it is already known or there are too many peers.
@@ -167,12 +165,10 @@ public struct EventGossip: Sendable {
         return true
     }
 
-    /// Removes a peer, and returns false if it was unknown. Its events stay until they expire, and could be
-    /// delivered again if the peer were added back.
+    /// Removes a peer, and returns false if it was unknown. Its events are still accepted from other peers.
     public mutating func remove(_ peer: NodeID) -> Bool {
         guard peer != localID, origins.remove(peer) != nil else { return false }
         peers.removeAll { $0 == peer }
-        seen.removeAll { $0.stream.origin == peer }
         return true
     }
 
@@ -183,22 +179,6 @@ public struct EventGossip: Sendable {
 
     /// The stored events, in arrival order.
     public var stored: [Event] { entries.map(\.event) }
-
-    /// Returns the stored events after a position, in arrival order.
-    ///
-    /// - Parameters:
-    ///   - topic: The topic to match, or nil for all topics.
-    ///   - position: See ``Event/position``. Zero starts at the beginning.
-    ///   - limit: The maximum number of events.
-    public func stored(topic: String?, after position: UInt64, limit: Int) -> [Event] {
-        var found: [Event] = []
-        for entries in entries
-        where entries.event.position > position && (topic == nil || entries.event.topic == topic) {
-            guard found.count < limit else { break }
-            found.append(entries.event)
-        }
-        return found
-    }
 
     /// Returns an event, or nil if it is not stored.
     public func event(_ id: EventID) -> Event? { entries.first { $0.event.id == id }?.event }
@@ -225,60 +205,39 @@ public struct EventGossip: Sendable {
     var localStream: EventStream { EventStream(origin: localID, process: process) }
 
     func hasSeen(_ id: EventID) -> Bool {
-        seen.first { $0.stream == id.stream }?.counters.contains(id.counter) ?? false
+        recordIndex(of: id.stream).map { records[$0].seen.contains(id.counter) } ?? false
     }
 
     /// Stores and delivers an event that has not been seen before.
     mutating func store(_ event: Event, into effects: inout [Effect]) {
-        var event = event
-        lastPosition += 1
-        event.position = lastPosition
-        markSeen(event.id)
         let isOwn = event.id.origin == localID
         entries.append(
             StoredEvent(
                 event: event, pushesLeft: options.pushes,
                 receipt: isOwn ? nil : (event.received, options.round * 2)))
         storedBytes += event.body.count + event.topic.utf8.count
+        recordArrival(of: event.id, at: event.received)
         while entries.count > options.maxEvents || storedBytes > options.maxBytes {
             counters.evicted += 1
-            drop(at: 0)
+            drop(at: 0, isEvicted: true)
         }
         effects.append(.deliver(event))
     }
 
-    private mutating func markSeen(_ id: EventID) {
-        if let index = seen.firstIndex(where: { $0.stream == id.stream }) {
-            counters.skipped += seen[index].counters.insert(id.counter)
-            return
-        }
-        var counters = SeenCounters()
-        _ = counters.insert(id.counter)
-        let index = seen.firstIndex { $0.stream > id.stream } ?? seen.count
-        seen.insert((id.stream, counters), at: index)
-        // Track seen sequence numbers for only the two latest runs of each node: the current run and the one
-        // before its last restart.
-        let processes = seen.filter { $0.stream.origin == id.origin }
-        if processes.count > 2 { seen.removeAll { $0.stream == processes[0].stream } }
-    }
-
-    /// Returns whether a stream's events were published before the two latest runs of their origin node. Only
-    /// those two runs are tracked.
-    func isStale(_ stream: EventStream) -> Bool {
-        let processes = seen.filter { $0.stream.origin == stream.origin }
-        return processes.count >= 2 && stream.process < processes[0].stream.process
-    }
-
-    private mutating func drop(at index: Int) {
+    private mutating func drop(at index: Int, isEvicted: Bool) {
         let event = entries.remove(at: index).event
-        lastDroppedPosition = max(lastDroppedPosition, event.position)
+        if let record = recordIndex(of: event.id.stream) {
+            records[record].recordDrop(of: event, isEvicted: isEvicted)
+            // An event that was held back has no position yet.
+            if event.position == 0 { records[record].lastLossPosition = lastPosition + 1 }
+        }
         storedBytes -= event.body.count + event.topic.utf8.count
     }
 
     private mutating func expire(at now: Instant) {
         for index in entries.indices.reversed() where entries[index].event.expires <= now {
             counters.expired += 1
-            drop(at: index)
+            drop(at: index, isEvicted: false)
         }
         partial.removeAll { now - $0.received > .seconds(10) }
     }

@@ -53,7 +53,8 @@ public struct Event: Equatable, Sendable {
     public var age: Instant.TimeAmount
     /// When the event arrived on this node.
     public var received: Instant
-    /// The event's position in this node's arrival order, starting at 1.
+    /// The event's position in the order in which this node's readers get events, starting at 1. Zero while
+    /// earlier events of its process are awaited.
     public var position: UInt64
 
     /// When the event expires on this node.
@@ -68,9 +69,6 @@ public enum EventRejection: Error, Equatable, Sendable {
     case bodyTooLong
     /// The TTL is not positive, or exceeds ``EventOptions/maxTTL``.
     case badTTL
-    /// The unexpired events that this node published already fill half of the event store, by count or by
-    /// bytes.
-    case tooMany
 }
 
 /// The settings of ``EventGossip``. This module's documentation explains the defaults.
@@ -89,9 +87,9 @@ public struct EventOptions: Sendable, Equatable {
     /// Creates the default options.
     public init() {}
 
-    /// The maximum sizes of an event's topic and body, in bytes. A body holds up to 4 KiB of payload, plus 18
-    /// bytes for the timestamps of its publication.
-    public static let maxTopicBytes = 128, maxBodyBytes = 4_096 + 18
+    /// The maximum sizes of an event's topic and body, in bytes. A body holds up to 4 KiB of payload, plus
+    /// the timestamps of its publication: 18 bytes, and at least 640 for the vector.
+    public static let maxTopicBytes = 128, maxBodyBytes = 4_096 + 18 + 640
     /// The maximum time to live of an event.
     public static let maxTTL = Instant.TimeAmount.seconds(86_400)
     /// The number of body bytes per datagram.
@@ -100,6 +98,13 @@ public struct EventOptions: Sendable, Equatable {
     static let maxDatagramsPerRound = 48, maxDatagramsPerRepair = 32
     /// The maximum number of partially received events.
     static let maxPartialEvents = 32
+    /// The number of processes per origin that are tracked after their events have been dropped.
+    static let maxProcesses: Int = 8
+    /// The maximum number of tracked processes of all origins.
+    static let maxStreams: Int = 16_384
+    /// How long readers wait for a missing event, and how long while other processes' events are repaired.
+    static let repairTimeout: Instant.TimeAmount = .seconds(5),
+        maxRepairWait: Instant.TimeAmount = .seconds(30)
     /// The maximum number of peers.
     public static let maxPeers = 1_024
 }
@@ -132,8 +137,8 @@ public struct EventCounters: Equatable, Sendable {
     public var comparisons: UInt64 = 0, repairs: UInt64 = 0
     /// Datagrams sent, and payload bytes sent and received.
     public var sent: UInt64 = 0, bytesSent: UInt64 = 0, bytesReceived: UInt64 = 0
-    /// Malformed datagrams, datagrams from unknown nodes, and events published by unknown nodes.
+    /// Malformed datagrams, datagrams from unknown nodes, and events of more processes than can be tracked.
     public var malformed: UInt64 = 0, unknownSenders: UInt64 = 0, unknownOrigins: UInt64 = 0
-    /// Events that were ignored because their origin node has restarted at least twice since publishing them.
+    /// Events that were ignored because eight later processes of their origin have published events.
     public var stale: UInt64 = 0
 }

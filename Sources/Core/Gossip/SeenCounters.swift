@@ -23,24 +23,21 @@ struct SeenCounters: Equatable, Sendable {
 
     func contains(_ counter: UInt64) -> Bool { ranges.contains { $0.contains(counter) } }
 
-    /// Adds a sequence number that is not yet in the set. Returns how many missing numbers now count as seen
-    /// because ranges were merged to stay within ``maxRanges``.
-    mutating func insert(_ counter: UInt64) -> UInt64 {
-        let index = ranges.firstIndex { $0.lowerBound > counter } ?? ranges.count
-        ranges.insert(counter...counter, at: index)
-        mergeWithNext(index)
-        if index > 0 { mergeWithNext(index - 1) }
-        guard ranges.count > Self.maxRanges else { return 0 }
-        let gap = ranges[1].lowerBound - ranges[0].upperBound - 1
-        ranges[0...1] = [ranges[0].lowerBound...ranges[1].upperBound]
-        return gap
-    }
+    func overlaps(_ other: ClosedRange<UInt64>) -> Bool { ranges.contains { $0.overlaps(other) } }
 
-    private mutating func mergeWithNext(_ index: Int) {
-        guard index + 1 < ranges.count, ranges[index].upperBound + 1 == ranges[index + 1].lowerBound else {
-            return
+    /// Adds sequence numbers below `UInt64.max`. Returns the missing numbers that now count as seen, if
+    /// ranges were merged to stay within ``maxRanges``.
+    @discardableResult mutating func formUnion(_ added: ClosedRange<UInt64>) -> ClosedRange<UInt64>? {
+        let start: Int = ranges.firstIndex { $0.upperBound + 1 >= added.lowerBound } ?? ranges.count
+        let end: Int = ranges.firstIndex { $0.lowerBound > added.upperBound + 1 } ?? ranges.count
+        let merged: ClosedRange<UInt64> = ranges[start..<end].reduce(added) {
+            min($0.lowerBound, $1.lowerBound)...max($0.upperBound, $1.upperBound)
         }
-        ranges[index...(index + 1)] = [ranges[index].lowerBound...ranges[index + 1].upperBound]
+        ranges.replaceSubrange(start..<end, with: [merged])
+        guard ranges.count > Self.maxRanges else { return nil }
+        let skipped: ClosedRange<UInt64> = (ranges[0].upperBound + 1)...(ranges[1].lowerBound - 1)
+        ranges[0...1] = [ranges[0].lowerBound...ranges[1].upperBound]
+        return skipped
     }
 
     /// Writes the number of ranges, then each range's distance from the previous one and its length minus

@@ -41,8 +41,8 @@ struct EventsSubcommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the events that one node has received.")
         @Option(help: "Only events of this topic.") var topic: String?
-        @Option(help: ArgumentHelp("Only events after the one with this id.", valueName: "id")) var after:
-            String?
+        @Option(help: ArgumentHelp("Only events after this position or event id.", valueName: "id"))
+        var after: String?
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -54,12 +54,12 @@ struct EventsSubcommand: ParsableCommand {
             commandName: "follow", abstract: "Print each event as it arrives, as a line of JSON.",
             discussion: """
                 Without --after, starts with the events that the node has. If the node fails, the command \
-                continues at the next endpoint. Each node has its own order, so some events may then be \
-                repeated.
+                continues at the next endpoint, and neither skips nor repeats events. Where events were \
+                lost, it prints {"gap":true} and a warning.
                 """)
         @Option(help: "Only events of this topic.") var topic: String?
-        @Option(help: ArgumentHelp("Only events after the one with this id.", valueName: "id")) var after:
-            String?
+        @Option(help: ArgumentHelp("Only events after this position or event id.", valueName: "id"))
+        var after: String?
         @Option(help: ArgumentHelp("Exit after this many events.", valueName: "number")) var max: Int?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -72,23 +72,28 @@ struct EventsSubcommand: ParsableCommand {
             var last = after
             var remaining = max ?? .max
             while remaining > 0 {
-                // Fetch the existing events; if there are none, wait for the next one.
-                var request = eventsRequest(topic, after: last)
+                var request: ParleyRequest = eventsRequest(topic, after: last)
                 request.query.append(("max", "\(min(remaining, 100))"))
-                let body = try poller.poll(request).body
-                var events = (try? JSONValue(parsing: body))?["items"]?.elements ?? []
-                if events.isEmpty {
-                    request = eventsRequest(topic, after: last)
-                    request.query += [("max", "1"), ("wait", LongPoller.waitParameter)]
-                    let line = try poller.poll(request).body
-                    if let event = try? JSONValue(parsing: line), event["id"] != nil { events = [event] }
-                }
-                for event in events {
-                    Terminal.write(event.serialized(pretty: false) + [10])
-                    last = event["id"]?.string ?? last
-                    remaining -= 1
-                }
+                let body: [UInt8] = try poller.poll(request).body
+                let page: JSONValue? = try? JSONValue(parsing: body)
+                let items: [JSONValue] = page?["items"]?.elements ?? []
+                for item in items { remaining -= show(item) }
+                // Release 0.5.0 has no positions.
+                last = page?["position"]?.string ?? items.last?["id"]?.string ?? last
+                guard items.isEmpty else { continue }
+                // The next list returns the event that ends this wait.
+                request = eventsRequest(topic, after: last)
+                request.query += [("max", "1"), ("wait", LongPoller.waitParameter)]
+                _ = try poller.poll(request)
             }
+        }
+
+        /// Prints an item, and returns the number of events in it.
+        private func show(_ item: JSONValue) -> Int {
+            Terminal.write(item.serialized(pretty: false) + [10])
+            guard item["gap"]?.bool == true else { return 1 }
+            printWarning("gap: events of \(item["origin"]?.string ?? "a node") were lost")
+            return 0
         }
     }
 

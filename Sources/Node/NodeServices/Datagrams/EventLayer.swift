@@ -4,19 +4,16 @@ package import Clocks
 package import Gossip
 import Platform
 package import Primitives
-package import WatchProtocol
 
 /// The gossiped events that this node has published or received.
 ///
 /// Only ``DatagramTransport`` owns this object.
-package final class EventLayer: StreamableLog {
+package final class EventLayer {
     package private(set) var events: EventGossip
     /// The origins and publication timestamps of the events received since the last ``takeArrived()``.
     private(set) var arrived: [(origin: NodeID, stamp: Stamp)] = []
-    package static let topic = StreamTopic.events
-    package let history: UInt32 = UInt32(truncatingIfNeeded: Entropy.seed())
-    /// Whether an event has arrived since the last call of `takeHasNewEvents()`.
-    private var hasNewEvents = false
+    /// The value of `events.lastPosition` at the last call of `takeHasNewEvents()`.
+    private var notifiedPosition: UInt64 = 0
     private var nameOf: (NodeID) -> String
     private var effects: [EventGossip.Effect] = []
     private var payloads: [(peer: NodeID, content: [UInt8])] = []
@@ -69,35 +66,16 @@ package final class EventLayer: StreamableLog {
         exchange(&arrived, with: [])
     }
 
+    /// Returns whether readers have got a new event or gap since the last call.
     package func takeHasNewEvents() -> Bool {
-        exchange(&hasNewEvents, with: false)
+        exchange(&notifiedPosition, with: events.lastPosition) != events.lastPosition
     }
 
-    /// Returns the position at which a stream resumes after `id`, and whether this node knows that event.
-    package func position(after id: EventID?) -> (place: UInt64, isKnown: Bool) {
-        guard let id else { return (0, true) }
-        guard let event = events.event(id) else { return (0, false) }
-        return (event.position, true)
-    }
-
-    package var lastPosition: UInt64 { events.lastPosition }
-
-    package func dropped(_ query: EventQuery) -> UInt64 { events.lastDroppedPosition }
-
-    package func chunk(
-        _ query: EventQuery, after position: UInt64, limit: Int, bytes: Int, _ format: WatchFormat,
-        _ api: HTTPAPI
-    ) -> LogChunk {
-        let found = events.stored(topic: query.topic, after: position, limit: limit)
-        var chunk = LogChunk(position: lastPosition, hasMore: false)
-        for (count, event) in found.enumerated() {
-            if let view = view(of: event) { chunk.append(api.line(of: view, format), at: event.position) }
-            if count + 1 == limit || chunk.byteCount > bytes {
-                (chunk.position, chunk.hasMore) = (event.position, true)
-                break
-            }
+    package func view(of item: EventPage.Item) -> EventItemView? {
+        switch item {
+        case .event(let event): view(of: event).map { .event($0) }
+        case .gap(let origin): .gap(origin: nameOf(origin))
         }
-        return chunk
     }
 
     /// Returns an event's API representation; nil if a node of another version published it.
@@ -114,7 +92,6 @@ package final class EventLayer: StreamableLog {
                 if event.id.origin != events.localID, let stamp = EventStamp.decode(event)?.stamp {
                     arrived.append((event.id.origin, stamp))
                 }
-                hasNewEvents = true
             }
         }
         effects.removeAll(keepingCapacity: true)

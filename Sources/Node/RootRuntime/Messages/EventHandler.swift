@@ -1,4 +1,5 @@
 import API
+import Clocks
 import Gossip
 import NodeServices
 import NodeSettings
@@ -32,7 +33,8 @@ final class EventHandler: EnvironmentAccess {
         switch plan.action {
         case .publish(let topic, let body, let ttl):
             clocks.tick()
-            let stamp = clocks.stamp
+            var stamp: Stamp = memberList.peerStamp(clocks.stamp)
+            if core.keyspace.agreedLevel < .eventVectors { stamp.vector = nil }
             var outcome: EventOutcome
             do throws(EventRejection) {
                 let sealed = EventStamp.encode(stamp, before: body)
@@ -44,13 +46,15 @@ final class EventHandler: EnvironmentAccess {
                 handle,
                 responder.api.render(event: plan, outcome: outcome, context: core.responseContext()))
         case .list(let query, let limit):
-            let start = layer.position(after: query.after)
-            let found = layer.events.stored(topic: query.topic, after: start.place, limit: limit)
-            let views = found.compactMap { layer.view(of: $0) }
+            guard let start = start(of: query, plan, on: handle) else { return }
+            let page: EventPage = layer.events.read(
+                topic: query.topic, after: start.cursor, limit: limit, at: now)
             responder.send(
                 handle,
                 responder.api.render(
-                    events: views, of: plan, isComplete: start.isKnown, context: core.responseContext()))
+                    events: page.items.compactMap { layer.view(of: $0.item) }, upTo: page.cursor,
+                    hasMore: page.hasMore, of: plan, isComplete: start.isKnown,
+                    context: core.responseContext()))
         case .show(let id):
             let memberList = memberList
             let event = layer.events.event(id).flatMap {
@@ -67,16 +71,41 @@ final class EventHandler: EnvironmentAccess {
         }
     }
 
+    /// Returns the cursor at which a reader starts. Rejects the request if another cluster has issued it.
+    private func start(
+        of query: EventQuery, _ plan: EventPlan, on handle: RequestHandle
+    ) -> EventStreamSource.Start? {
+        var start: EventStreamSource.Start =
+            query.after.map { datagrams.events.events.cursor(after: $0) } ?? (
+                query.cursor ?? EventCursor(), true
+            )
+        guard let history = core.keyspace.positionHistory else { return start }
+        guard start.cursor.history == nil || start.cursor.history == history else {
+            responder.reject(
+                handle, .compacted, plan.traits,
+                detail: "the position is from another history: the cluster was recreated or restored; "
+                    + "start again without it")
+            return nil
+        }
+        start.cursor.history = history
+        return start
+    }
+
     private func stream(
         _ query: EventQuery, _ format: WatchFormat, _ plan: EventPlan, limit: Int?, wait: Instant.TimeAmount?,
         on handle: RequestHandle
     ) {
-        let log = datagrams.events
-        let source = LogSource(
-            log, query, after: log.position(after: query.after), from: query.position, format, responder.api)
+        guard let start = start(of: query, plan, on: handle) else { return }
+        let source: EventStreamSource = EventStreamSource(
+            datagrams.events, query, after: start, format, responder.api, environment: environment)
         streamer.begin(
             source, responder.api.eventStream(format, of: plan, context: core.responseContext()),
             limit: limit, wait: wait,
             plan.traits, on: handle)
     }
+}
+
+extension FormatLevel {
+    /// Adds the vector clock to events.
+    fileprivate static let eventVectors: FormatLevel = .writeIDs
 }

@@ -48,8 +48,7 @@ extension RouteEntry {
         )
         .errors(.participantNotFound),
         route(.publishEvent, .post, "/events/{name}", .write(.events), [.ttl, .scope, .timeout])
-            .parameter(.ttl, .init(.duration(1...86_400_000), default: "1h"))
-            .errors(.queueFull),
+            .parameter(.ttl, .init(.duration(1...86_400_000), default: "1h")),
         route(
             .listEvents, .get, "/events", .watch(.events, .parameter(.topic)),
             [.topic, .from, .after, .max, .wait]

@@ -31,10 +31,10 @@ public struct EventPlan: Sendable {
 public struct EventQuery: Sendable, Equatable {
     /// The topic to include; nil includes all.
     public var topic: String?
-    /// Selects events that reached this node after the event with this ID; nil selects all retained events.
+    /// Selects the events after the one with this ID.
     public var after: EventID?
-    /// The position from which a stream resumes. It overrides ``after``.
-    public var position: StreamPosition?
+    /// Selects the events after this cursor. Without it and ``after``, all retained events are selected.
+    public var cursor: EventCursor?
 
     /// Creates a query.
     public init(topic: String?, after: EventID?) {
@@ -68,6 +68,13 @@ public struct EventView: Sendable {
     }
 }
 
+/// An item of a list or stream of events, prepared for rendering.
+public enum EventItemView: Sendable {
+    case event(EventView)
+    /// The reader will not get some events of the node with this name.
+    case gap(origin: String)
+}
+
 extension HTTPAPI {
     func planEvents(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
@@ -99,16 +106,14 @@ extension HTTPAPI {
             }
             action = .publish(topic: topic, body: body, ttl: ttl)
         case .listEvents:
-            var query = EventQuery(topic: try parameters.text(.topic), after: nil)
-            query.after = try eventID(parameters.text(.after), "after")
-            query.position = try position(request)
-            if query.position == nil, let last = request.http.fieldText("last-event-id") {
-                query.after = try eventID(last, "Last-Event-ID")
-            }
+            let query: EventQuery = try eventQuery(request)
+            let isResumed: Bool =
+                try parameters.text(.from) != nil
+                || query.cursor != nil && request.http.fieldText("last-event-id") != nil
             let end = try streamEnd(parameters)
             if prefersEventStream(request.http) {
                 action = .follow(query, .events, maximum: end.most, wait: end.wait)
-            } else if end.wait != nil || query.position != nil || request.traits.flags.contains(.lines) {
+            } else if end.wait != nil || isResumed || request.traits.flags.contains(.lines) {
                 action = .follow(query, .lines, maximum: end.most, wait: end.wait)
             } else {
                 action = .list(query, limit: min(end.most ?? 1_000, 1_000))
@@ -121,13 +126,24 @@ extension HTTPAPI {
         return .events(EventPlan(action: action, traits: request.traits))
     }
 
-    private func eventID(_ text: String?, _ name: String) throws(Problem) -> EventID? {
-        guard let text else { return nil }
-        guard let id = EventID(text) else {
+    /// `Last-Event-ID` overrides the parameters, because a reconnecting browser repeats the original URL.
+    private func eventQuery(_ request: RequestContext) throws(Problem) -> EventQuery {
+        var query: EventQuery = EventQuery(topic: try request.parameters.text(.topic), after: nil)
+        let starts: [(name: String, text: String?)] = [
+            ("after", try request.parameters.text(.after)), ("from", try request.parameters.text(.from)),
+            ("Last-Event-ID", request.http.fieldText("last-event-id")),
+        ]
+        for case (let name, let text?) in starts {
+            (query.after, query.cursor) = (EventID(text), EventCursor(text))
+            guard query.after == nil, query.cursor == nil else { continue }
             throw Problem(
-                .badRequest, "\(name) must be an event id such as 1-18f2a-7, not '\(readable(text.utf8))'")
+                .badRequest,
+                """
+                \(name) must be a 'position' of events, or an event id such as 1-18f2a-7, not \
+                '\(readable(text.utf8))'
+                """)
         }
-        return id
+        return query
     }
 
     private static func eventNotFound(_ text: String) -> Problem {
@@ -154,17 +170,11 @@ extension HTTPAPI {
                 json in
                 json.beginObject()
                 json.field("id", id.description)
-                json.field("lamport", stamp.lamport ?? 0)
-                json.field("hlc", stamp.hybrid?.text ?? "")
+                write(stamp, to: &json)
                 json.endObject()
             }
             response.addField("Location", "/events/\(id)")
             return response
-        case .rejected(.tooMany):
-            return problem(
-                .queueFull,
-                detail: "this node has reached its limit of published events; wait until some expire",
-                traits: plan.traits, context: context)
         case .rejected(let rejection):
             return problem(.badRequest, detail: "\(rejection)", traits: plan.traits, context: context)
         }
@@ -172,7 +182,9 @@ extension HTTPAPI {
 
     /// Renders the events that this node retains.
     public func render(
-        events: [EventView], of plan: EventPlan, isComplete: Bool, context: ResponseContext
+        events: [EventItemView], upTo cursor: EventCursor, hasMore: Bool, of plan: EventPlan,
+        isComplete: Bool,
+        context: ResponseContext
     ) -> HTTP.Response {
         json(revision: context.revision, traits: plan.traits, context: context) { json in
             json.beginObject()
@@ -180,11 +192,12 @@ extension HTTPAPI {
             json.beginArray()
             for event in events {
                 json.beginObject()
-                write(event, to: &json)
-                json.field("hops", event.event.hops)
+                write(item: event, to: &json)
                 json.endObject()
             }
             json.endArray()
+            json.field("position", cursor.description)
+            if hasMore { json.field("next", cursor.description) }
             if !isComplete { json.field("missed", true) }
             json.endObject()
         }
@@ -227,10 +240,20 @@ extension HTTPAPI {
         json.field("topic", view.event.topic)
         json.field("origin", view.origin)
         json.bytesField("body", view.event.body)
-        json.field("lamport", view.stamp.lamport ?? 0)
-        json.field("hlc", view.stamp.hybrid?.text ?? "")
+        write(view.stamp, to: &json)
         json.field("age_ms", view.event.age.milliseconds)
         json.field("ttl_ms", view.event.ttl.milliseconds)
+    }
+
+    private func write(item: EventItemView, to json: inout JSONWriter) {
+        switch item {
+        case .event(let view):
+            write(view, to: &json)
+            json.field("hops", view.event.hops)
+        case .gap(let origin):
+            json.field("gap", true)
+            json.field("origin", origin)
+        }
     }
 
     // MARK: Streams
@@ -242,11 +265,23 @@ extension HTTPAPI {
         streamHead(format, revision: context.revision, traits: plan.traits, context: context)
     }
 
-    /// Renders an event as a stream item.
-    public func line(of view: EventView, _ format: WatchFormat) -> [UInt8] {
-        watchLine("event", format) { json in
-            write(view, to: &json)
-            json.field("hops", view.event.hops)
+    /// Renders a stream item. The cursor after it is also the ID of a server-sent event.
+    public func line(of item: EventItemView, at cursor: EventCursor, _ format: WatchFormat) -> [UInt8] {
+        let name: String = if case .gap = item { "gap" } else { "event" }
+        let position: String = cursor.description
+        let line: [UInt8] = watchLine(name, format) { json in
+            write(item: item, to: &json)
+            json.field("position", position)
+        }
+        return format == .events ? Array("id: \(position)\n".utf8) + line : line
+    }
+
+    /// Renders the heartbeat of an event stream.
+    public func heartbeatLine(at cursor: EventCursor, _ format: WatchFormat) -> [UInt8] {
+        guard format != .events else { return Array("id: \(cursor)\n".utf8) + heartbeatLine(format) }
+        return watchLine("hb", format) { json in
+            json.field("hb", true)
+            json.field("position", cursor.description)
         }
     }
 
@@ -258,42 +293,5 @@ extension HTTPAPI {
     /// Renders a stream heartbeat.
     public func heartbeatLine(_ format: WatchFormat) -> [UInt8] {
         format == .events ? Array(": hb\n\n".utf8) : watchLine("hb", format) { $0.field("hb", true) }
-    }
-}
-
-extension EventOptions {
-    /// The maximum size of a user's payload in bytes. The rest of the event body holds the timestamps.
-    public static let maxPayloadBytes = maxBodyBytes - EventStamp.byteCount
-}
-
-/// Encodes the timestamps that precede the user's payload in an event body.
-public enum EventStamp {
-    /// The encoded size: the Lamport time, and the hybrid time's milliseconds and counter.
-    public static let byteCount = 18
-
-    /// Returns the timestamps followed by the payload.
-    public static func encode(_ stamp: Stamp, before payload: [UInt8]) -> [UInt8] {
-        var writer = ByteWriter(capacity: payload.count + byteCount)
-        writer.fixed(stamp.lamport ?? 0)
-        (stamp.hybrid ?? HybridTime(WallTime(milliseconds: 0))).encode(into: &writer)
-        writer.raw(payload)
-        return writer.take()
-    }
-
-    /// Splits an event into payload and timestamps. Returns nil if the timestamps are missing or outside the
-    /// years 1970 to 9999.
-    public static func decode(_ event: Event) -> (event: Event, stamp: Stamp)? {
-        var reader = ByteReader(event.body)
-        do throws(ByteReaderError) {
-            let lamport = try reader.fixed(UInt64.self)
-            let hybrid = try HybridTime(from: &reader)
-            guard 0..<253_402_300_800_000 ~= hybrid.wall.milliseconds else { return nil }
-            let stamp = Stamp(lamport: lamport, hybrid: hybrid)
-            var event = event
-            event.body = Array(reader.rest)
-            return (event, stamp)
-        } catch {
-            return nil
-        }
     }
 }
