@@ -25,8 +25,8 @@ import Testing
         #expect(answer.json["deliveries"]?["x"]?.string == "unknown")
         let id = try #require(answer.json["id"]?.string)
         #expect(answer.fieldText("Location") == "/messages/\(id)")
-        let kept = fixture.keyspace.loggedMessages(in: "n3", limit: 9) { _ in true }
-        #expect(kept.map(\.sender) == ["me"] && kept.map(\.body) == [Array("hi".utf8)])
+        let kept = fixture.keyspace.messages(to: api.recipient("n3"), on: nil, limit: 9)
+        #expect(kept.map(\.envelope?.sender) == ["me"] && kept.map(\.body) == [Array("hi".utf8)])
         let unknown = try fixture.answer(.post, "/messages/x?delivery=logged", body: "hi")
         #expect(unknown.status == 404 && unknown.code == "participant_not_found")
     }
@@ -37,12 +37,12 @@ import Testing
         _ = try fixture.answer(.post, "/messages/n1?delivery=logged", fields, body: "hi")
         let again = try fixture.answer(.post, "/messages/n1?delivery=logged", fields, body: "hi")
         #expect(again.status == 202 && again.fieldText("Idempotent-Replayed") == "true")
-        #expect(fixture.keyspace.loggedCount(in: "n1") == 1)
+        #expect(fixture.keyspace.depth(of: api.recipient("n1")) == 1)
     }
 
     @Test func `the recipient * expands to all other members`() throws {
         let plan = try write("/messages/*?delivery=logged&ttl=1h", body: "hi")
-        guard let letter = (plan.operation(at: .zero).action as? SendLoggedMessage)?.message else {
+        guard let letter = (plan.operation(at: .zero).action as? SendMessages)?.messages.first else {
             throw Unexpected(.write(plan))
         }
         let others = settings.memberNames.filter { $0 != settings.nodeName }
@@ -50,21 +50,22 @@ import Testing
         #expect(letter.timeToLive == 3_600_000)
     }
 
-    @Test(arguments: ["causal", "total"])
-    func `causal and total ordering imply logged delivery`(ordering: String) throws {
+    @Test(arguments: ["none", "fifo", "causal", "total"])
+    func `delivery is logged by default, and only level 5 can use links instead`(ordering: String) throws {
         let plan = try write("/messages/n1?ordering=\(ordering)", body: "x")
-        #expect(plan.message?.delivery == .logged && plan.message?.ordering.rawValue == ordering)
+        #expect(plan.sending?.messages.first?.delivery == .logged && plan.sending?.messages.first?.ordering.rawValue == ordering)
+        #expect((plan.overLinks != nil) == ["none", "fifo"].contains(ordering))
     }
 
     @Test func `the sender of a logged message can wait for acknowledgement`() throws {
         let plan = try write("/messages/n1?delivery=logged&wait=ack&timeout=3s", body: "hi")
-        #expect(plan.message?.wait == .seconds(3))
+        #expect(plan.sending?.messages.first?.wait == .seconds(3))
         let id = RequestID(high: 1, low: 2)
         let outcome = Outcome.coordinated(.participant(.sent([.stored(7)])))
-        let found = api.record(of: plan, id: id, outcome: outcome, at: WallTime(milliseconds: 5))
-        var (record, deliveries) = try #require(found)
-        #expect(deliveries == [.stored(7)] && !record.isFinal)
-        let message = try #require(plan.message)
+        let sent = try #require(outcome.sentMessages(id: id))
+        var record = try #require(plan.records(of: sent, at: WallTime(milliseconds: 5)).first)
+        #expect(!record.isFinal && record.until == nil && plan.overLinks == nil)
+        let message = try #require(plan.sending?.messages.first)
         let context = Fixture().context
         #expect(api.render(awaited: message, record: record, of: id, context: context).status == 202)
         record.recipients[0].step(to: .acked, at: WallTime(milliseconds: 9))
@@ -81,9 +82,9 @@ import Testing
     func `parameters of replicated writes are accepted only with delivery=logged`(
         _ target: String, _ parameter: String
     ) throws {
-        let response = try #require(immediate(.post, target, body: "x"))
+        let response = try #require(immediate(.post, target + "&delivery=reliable", body: "x"))
         #expect(response.status == 400 && response.json["parameter"]?.string == parameter)
-        let plan = try write(target + "&delivery=logged", body: "x")
-        #expect(plan.message != nil)
+        let plan = try write(target, body: "x")
+        #expect(plan.sending?.messages.first != nil)
     }
 }

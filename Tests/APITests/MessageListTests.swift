@@ -18,15 +18,22 @@ import Testing
     @Test func `a batch is parsed in order, and query parameters apply to every message`() throws {
         let plan = plan(
             #" [{"to":"a","body":"1"},{"to":["b","c"],"body":"2","channel":"x"}]"#, "/messages?from=me")
-        guard case .messages(let messages, _) = plan else { throw Unexpected(plan) }
+        guard case .write(let write) = plan, case .list(let messages) = write.sending else { throw Unexpected(plan) }
         #expect(messages.map(\.to) == [.named(["a"]), .named(["b", "c"])])
         #expect(messages.map(\.body) == [Array("1".utf8), Array("2".utf8)])
         #expect(messages.map(\.channel) == ["default", "x"])
-        #expect(messages.allSatisfy { $0.from == "me" && $0.delivery == .reliable })
+        #expect(messages.allSatisfy { $0.from == "me" && $0.delivery == .logged })
+    }
+
+    @Test func `a batch uses links only if none of its messages is logged`() throws {
+        let quick = #"{"to":"a","body":"1","delivery":"unreliable"}"#
+        guard case .messages = plan("[\(quick)]"), case .write(let write) = plan(#"[\#(quick),{"to":"a","body":""}]"#)
+        else { throw Unexpected(plan("[\(quick)]")) }
+        #expect(write.sending?.messages.map(\.delivery) == [.logged, .logged])
     }
 
     @Test(arguments: [
-        (#"[{"to":"a","body":"1"},{"to":"a"}]"#, 1), (#"[{"to":"a","body":"1","delivery":"logged"}]"#, 0),
+        (#"[{"to":"a","body":"1"},{"to":"a"}]"#, 1),
         (#"[{"to":"a","body":"1"},{"to":"a","body":"1","delivery":"stubborn"}]"#, 1),
         (#"[{"to":"a","body":"1"},7]"#, 1), (#"[{"to":"a","bdy":"1"}]"#, 0),
     ]) func `one invalid message rejects the whole batch and reports its index`(

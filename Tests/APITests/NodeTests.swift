@@ -203,12 +203,9 @@ import WatchProtocol
     }
 
     @Test func `inbox responses show pending messages and the acknowledged count`() throws {
-        var status = status()
-        status.inboxDepth = 1
-        status.inboxItems = [
-            .init(id: "m1", from: "n1", channel: "default", body: [0xff], time: WallTime(milliseconds: 0))
-        ]
-        let inbox = try answer("/inbox/n2", status).json
+        var item = InboxItem(id: RequestID(high: 1, low: 2), time: WallTime(milliseconds: 0))
+        item.body = [0xff]
+        let inbox = api.render(inbox: [item], depth: 1, traits: RequestTraits(), context: Fixture().context).json
         #expect(inbox["items"]?[0]?["body_b64"]?.string == "/w==")
         #expect(inbox["depth"]?.integer == 1)
         guard case .inbox(let query) = try local("/inbox/n2?wait=3s&max=5&channel=x&ack=auto").view else {
@@ -217,14 +214,13 @@ import WatchProtocol
         }
         #expect(query.participant == "n2" && query.max == 5 && query.channel == "x" && query.consumes)
         #expect(query.wait == .seconds(3))
-        status.acknowledgedCount = 3
-        guard case .local(let plan) = plan(.post, "/inbox/n2/ack?upto=m1") else {
+        guard case .local(let plan) = plan(.post, "/inbox/node:n2/ack?upto=\(item.id)") else {
             Issue.record("no question about the node")
             return
         }
-        #expect(plan.view == .acknowledge(participant: "n2", id: "m1", andAllBefore: true))
+        #expect(plan.view == .acknowledge(.init(participant: "n2", id: item.id, includesEarlier: true, channel: nil)))
         #expect(
-            api.render(local: plan, status: status, context: Fixture().context).text
+            api.render(acknowledged: 3, depth: 1, traits: plan.traits, context: Fixture().context).text
                 == #"{"acknowledged":3,"depth":1}"# + "\n")
         #expect(immediate(.post, "/inbox/n2/ack")?.code == "bad_request")
         #expect(immediate(.post, "/inbox/n2/ack?id=a&upto=b")?.code == "bad_request")
@@ -257,10 +253,11 @@ import WatchProtocol
     }
 
     private func message(_ target: String, body: String) throws -> MessagePlan {
-        guard case .message(let plan) = plan(.post, target, body: body) else {
-            throw Unexpected(plan(.post, target, body: body))
+        switch plan(.post, target, body: body) {
+        case .message(let plan): return plan
+        case .write(let plan): return try #require(plan.sending?.messages.first)
+        case let other: throw Unexpected(other)
         }
-        return plan
     }
 
     @Test func `a raw or JSON message can be addressed to one, several or all recipients`() throws {
@@ -274,7 +271,7 @@ import WatchProtocol
         #expect(json.body == [0xff])
         #expect((json.channel, json.from) == ("default", "n2"))
         #expect(try message("/messages", body: #"{"to":"*","body":"x"}"#).to == .all)
-        #expect((raw.delivery, raw.ordering) == (.reliable, .none) && raw.ttl == .seconds(3_600))
+        #expect((raw.delivery, raw.ordering) == (.logged, .none) && raw.ttl == nil)
         let request = try message("/messages/n3?delivery=stubborn&ttl=10s", body: "")
         #expect(request.delivery == .stubborn && request.ttl == .seconds(10))
         let members = try message(
@@ -305,11 +302,11 @@ import WatchProtocol
         ("/messages/n1?delivery=maybe", "bad_request"),
         ("/messages/n1?ordering=causal&delivery=stubborn", "bad_request"),
         ("/messages/n1?ordering=total&delivery=reliable", "bad_request"),
-        ("/messages/n1?redirect", "bad_request"),
+        ("/messages/n1?redirect&delivery=reliable", "bad_request"),
         ("/messages/n1?delivery=logged&ttl=721h", "bad_duration"),
         ("/messages/n1?ordering=some", "bad_request"),
         ("/messages/n1?ordering=fifo&delivery=unreliable", "bad_request"),
-        ("/messages/n1?ttl=0s", "bad_duration"), ("/messages/n1?ttl=25h", "bad_duration"),
+        ("/messages/n1?ttl=0s", "bad_duration"), ("/messages/n1?ttl=25h&delivery=reliable", "bad_duration"),
         ("/messages/n1?wait=1s", "bad_request"), ("/messages/n1?delivery=logged&to=x", "unknown_parameter"),
     ])
     func `invalid or unsupported delivery, ordering and TTL options are rejected`(
@@ -326,15 +323,18 @@ import WatchProtocol
         let stream = try #require(query.stream)
         #expect(stream.format == .lines && stream.maxItems == 5 && stream.wait == .seconds(3))
         #expect(query.channel == "c" && query.consumes && query.wait == nil && local.view.participant == "n1")
-        var item = NodeStatus.InboxItem(
-            id: "i", from: "a", channel: "c", body: Array("hi".utf8), time: WallTime(milliseconds: 0))
+        var item = InboxItem(id: RequestID(high: 1, low: 2), time: WallTime(milliseconds: 0))
+        item.body = Array("hi".utf8)
         item.attempt = 2
         let line = String(decoding: api.line(of: item, .lines), as: UTF8.self)
         #expect(line.contains(#""body":"hi""#) && line.contains(#""attempt":2"#) && line.hasSuffix("}\n"))
         #expect(!line.contains("duplicate"))
         let event = String(decoding: api.line(of: item, .events), as: UTF8.self)
         #expect(event.hasPrefix("event: message\ndata: {"))
-        let gone = api.inboxGone("a", .lines, context: Fixture().context)
+        item.gap = .inboxFull
+        let gap = String(decoding: api.line(of: item, .events), as: UTF8.self)
+        #expect(gap.hasPrefix("event: gap\n") && gap.contains(#""gap":true"#) && !gap.contains("body"))
+        let gone = api.inboxGone("a", to: .unknown, .lines, context: Fixture().context)
         #expect(String(decoding: gone, as: UTF8.self).contains("participant_not_found"))
     }
 
@@ -343,8 +343,8 @@ import WatchProtocol
             -> IdempotencyKey?
         {
             let plan = plan(.post, target, fields, body: body)
-            guard case .message(let message) = plan else { throw Unexpected(plan) }
-            return message.idempotencyKey
+            guard case .write(let write) = plan else { throw Unexpected(plan) }
+            return write.idempotencyKey
         }
         let key = try #require(try idempotencyKey("/messages/n1?key=k"))
         #expect(key.key == "k")

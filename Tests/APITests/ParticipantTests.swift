@@ -49,43 +49,36 @@ import Testing
     }
 
     @Test func `a participant's published state must be JSON of at most 64 KiB`() throws {
-        let plan = try local(.put, "/participants/a/state", body: #"{"x": [1]}"#)
-        #expect(plan.view == .publishState("a", Array(#"{"x": [1]}"#.utf8)))
+        var fixture = Fixture()
+        #expect(try fixture.get("/participants/a/state")?.code == "participant_not_found")
+        _ = try fixture.answer(.put, "/participants/a")
+        #expect(try fixture.get("/participants/a/state")?.text.contains(#""state":null"#) == true)
+        let shown = try fixture.answer(.put, "/participants/a/state", body: #"{"x": [1]}"#)
+        #expect(shown.text.contains(#""state":{"x": [1]}"#) && shown.json["lamport"]?.integer == 1)
+        #expect(try fixture.get("/participants/a/state")?.text == shown.text)
         #expect(code(.put, "/participants/a/state", body: #"{"x":"#) == "bad_json")
         #expect(code(.put, "/participants/a/state") == "bad_json")
         let long = "\"" + String(repeating: "x", count: 65_535) + "\""
         #expect(code(.put, "/participants/a/state", body: long) == "content_too_large")
-        var status = NodeStatus()
-        status.participantState = ParticipantState(
-            json: Array(#"{"x": [1]}"#.utf8), time: WallTime(milliseconds: 0),
-            stamp: Stamp(lamport: 7))
-        let context = Fixture().context
-        let shown = api.render(local: plan, status: status, context: context)
-        #expect(shown.text.contains(#""state":{"x": [1]}"#) && shown.json["lamport"]?.integer == 7)
-        let query = try local(.get, "/participants/a/state")
-        status.participantState = nil
-        #expect(api.render(local: query, status: status, context: context).text.contains(#""state":null"#))
     }
 
     @Test func `a read of past state parses its time and reports why the state is unavailable`() throws {
-        let time = HybridTime(WallTime(milliseconds: 1_000), 3)
-        let plan = try local(.get, "/participants/a/state?at=\(time.text)")
-        #expect(plan.view == .participantState("a", at: time))
-        let whole = try local(.get, "/participants/a/state?at=1970-01-01T00:00:01Z")
-        #expect(whole.view == .participantState("a", at: HybridTime(WallTime(milliseconds: 1_000), .max)))
+        var fixture = Fixture()
+        _ = try fixture.answer(.put, "/participants/b")
+        _ = try fixture.answer(.put, "/participants/a")
+        _ = try fixture.answer(.put, "/participants/a/state", body: "7")
+        #expect(try fixture.answer(.get, "/participants/a/state?at=1970-01-01T00:00:01Z").json["state"]?.integer == 7)
         #expect(code(.get, "/participants/a/state?at=yesterday") == "bad_request")
-        var status = NodeStatus()
-        status.pastGap = .evicted(since: time)
-        let forgotten = api.render(local: plan, status: status, context: Fixture().context)
-        #expect(forgotten.status == 410 && forgotten.code == "state_forgotten")
-        #expect(forgotten.json["since"]?.string == time.text)
-        status.pastGap = .ahead(.ahead(milliseconds: 20_000, limit: .seconds(10)))
-        let ahead = api.render(local: plan, status: status, context: Fixture().context)
+        let forgotten = try fixture.answer(.get, "/participants/a/state?at=1970-01-01T00:00:00.001Z/0003")
+        #expect(forgotten.status == 410 && forgotten.json["since"]?.string == "1970-01-01T00:00:00.002Z/0000")
+        let ahead = api.render(
+            pastState: .ahead(milliseconds: 20_000, limit: .seconds(10)), traits: RequestTraits(),
+            context: fixture.context)
         #expect(ahead.code == "clock_ahead" && ahead.json["parameter"]?.string == "at")
     }
 
-    @Test(arguments: ["/inbox/a?wait=1s&ack=auto", "/participants/a/state"])
-    func `a request for a remote participant is redirected to its home node`(target: String) throws {
+    @Test func `the reader of messages from links is redirected to their node`() throws {
+        let target = "/inbox/a?wait=1s&ack=auto"
         let plan = try local(.get, target)
         var status = NodeStatus()
         let context = Fixture().context

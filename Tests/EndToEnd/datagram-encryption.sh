@@ -23,7 +23,7 @@ has_event() { grep -q "$1" <<<"$(get "$(url 2)/events?topic=deploy")"; }
 has_message() { grep -q "$1" <<<"$(get "$(url 2)/inbox/n2")"; }
 sends() { # sends NAME COUNT: an event and a message reach n2, and so many of the two can be read on the way
     get -o /dev/null "$(url 1)/events/deploy" -d "event-$1"
-    get -o /dev/null "$(url 1)/messages/n2" -d "message-$1"
+    get -o /dev/null "$(url 1)/messages/n2?delivery=reliable" -d "message-$1"
     check "$1: an event arrives" within 10 has_event "event-$1"
     check "$1: a message arrives" within 10 has_message "message-$1"
     same "$1: readable on the way" "$2" "$({ grep -aoE "(event|message)-$1" "$WORK/seen" || true; } | sort -u | wc -l)"

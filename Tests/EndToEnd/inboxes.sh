@@ -39,6 +39,8 @@ for space in "" /ns/app /ns/far; do
     same "$where: a key holds at every node" "$(jq -r '.items[1].id' first)" \
         "$(call 3 "$space/messages" --json '[{"to":"a","body":"2","key":"k2"},{"to":"a","body":"3"}]' | jq -r '.items[0].id')"
     same "$where: so only the new message comes" 3 "$(call 1 "$space/inbox/a?ack=auto" | bodies)"
+    call 1 "$space/participants/brief?ttl=2s&timeout=20s" -X PUT >/dev/null
+    same "$where: waiting renews a participant" 0 "$(call 2 "$space/inbox/brief?wait=3s" | jq .depth)"
     call 2 "$space/participants/a/state" -X PUT --json 7 >/dev/null
     same "$where: the state is at every node" 7 "$(call 3 "$space/participants/a/state" | jq .state)"
 done
@@ -50,6 +52,7 @@ same "the participants of all shards are listed in order" "a b c|d e" "$(
 same "a message cannot span shards" cross_shard "$(call 1 /ns/app/messages --json '{"to":["a","b","c","d","e"],"body":"x"}' | code)"
 same "a namespace has no links" bad_request "$(call 1 '/ns/far/messages/a?delivery=reliable' -d x | code)"
 same "nor nodes" participant_not_found "$(call 1 /ns/far/messages/n3 -d x | code)"
+no_output "nothing that was consumed is left there" sed -n '/^parley_inbox_messages/p' <<<"$(call 1 /ns/far/metrics/work)"
 same "a namespace has its own snapshot" '{"a":7}' "$(call 1 /ns/far/state/snapshot -X POST | jq -c '.states | map_values(.state)')"
 
 # Steps.

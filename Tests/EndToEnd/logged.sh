@@ -55,6 +55,8 @@ reader=$!
 same "also over links" 200 "$(status "$(url 1)/messages/b?delivery=reliable&wait=ack&timeout=8s" -d z)"
 wait "$reader"
 bodies 2 'b?ack=auto' >/dev/null
+has_only_logged() { get -X POST "$(url 1)/state/snapshot" | json_holds .complete; }
+check "the home reports that its memory is empty" within 10 has_only_logged
 
 # One order for all: three senders at three nodes, two recipients.
 for n in 1 2 3; do

@@ -56,7 +56,7 @@ same "an even number of replicas" invalid "$(code -X PUT "$(url 1)/ns/c" --json 
 same "an unknown node" member_not_found "$(code -X PUT "$(url 1)/ns/c" --json '{"nodes":["n9"]}')"
 same "an existing name with other settings" already_exists "$(code -X PUT "$(url 1)/ns/a" --json '{"replicas":5}')"
 same "a deletion without confirmation" bad_request "$(code -X DELETE "$(url 1)/ns/a")"
-same "messages are not part of a namespace" no_such_route "$(code -X POST "$(url 1)/ns/a/messages/n2" -d x)"
+same "broadcasts are not part of a namespace" no_such_route "$(code -X POST "$(url 1)/ns/a/broadcast?abstraction=atomic" -d x)"
 same "nor is the membership" no_such_route "$(code -X DELETE "$(url 1)/ns/a/members/n2")"
 same "nor are peer routes" no_such_route "$(code "$(url 1)/ns/default/peer/cluster")"
 

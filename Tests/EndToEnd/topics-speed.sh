@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Topics beside NATS JetStream, in turns, each with three replicas that sync every write.
+# Topics and inboxes beside NATS JetStream, in turns, each with three replicas that sync every write.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 nats=$(tool nats)/usr/sbin/nats-server
@@ -23,7 +23,7 @@ sleep 2
 "$nats" --version
 
 retain() { get -X PUT "$(url 1)/topics/$1" --json "{\"max_bytes\":$2}" >/dev/null; }
-load() { "$WORK/load" parley "$PORT" "$@"; }
+load() { "$WORK/load" "${SYSTEM:-parley}" "$PORT" "$@"; }
 compare() { # compare NAME TOPIC MODE CLIENTS MESSAGES BYTES
     local ours theirs
     ours=$(load "${@:2}")
@@ -40,6 +40,13 @@ for round in $(seq "${ROUNDS:-3}"); do
         compare "$bytes bytes, 1 subscriber" "$topic" deliver 1 $((2 * count)) "$bytes"
         compare "$bytes bytes, 100 subscribers" "$topic" deliver 100 $((count / 2)) "$bytes"
         get -X DELETE "$(url 1)/topics/$topic" >/dev/null
+    done
+    # Both sends together must fit into an inbox.
+    for size in 256:4480 65536:64; do
+        bytes=${size%:*} count=${size#*:} name=i$round-$bytes
+        SYSTEM=inbox compare "inbox, $bytes bytes, 64 senders" "$name" publish 64 "$count" "$bytes"
+        SYSTEM=inbox compare "inbox, $bytes bytes, 2 senders with batches" "$name" batch 2 "$count" "$bytes"
+        SYSTEM=inbox compare "inbox, $bytes bytes, 1 reader" "$name" deliver 1 $((2 * count)) "$bytes"
     done
 done
 

@@ -197,6 +197,31 @@ import Testing
         #expect(delivered(circle).count == 1)
     }
 
+    @Test func `a member can relay the broadcast of a removed node`() {
+        for kind in [BroadcastKind.reliable, .causal] {
+            #expect(delivered([(2, payload(kind, 9, 1))]).map(\.origin) == [NodeID(9)])
+        }
+    }
+
+    @Test func `skipped predecessors are reported before the message that needed them`() {
+        var node = Broadcast(localID: NodeID(1), process: 9, peers: [NodeID(2)])
+        var effects: [Broadcast.Effect] = []
+        node.receive(payload(.causal, 2, 4), from: NodeID(2), at: .zero, into: &effects)
+        node.wake(at: .zero + .seconds(5), into: &effects)
+        #expect(effects.count == 2 && effects.first == .missed(3))
+    }
+
+    @Test func `a uniform broadcast waits only for a majority of the voters`() throws {
+        var node = Broadcast(localID: NodeID(1), process: 9, peers: (2...6).map { NodeID($0) })
+        node.voters = Set((1...3).map { NodeID($0) })
+        var effects: [Broadcast.Effect] = []
+        _ = try node.broadcast([1], .uniform, at: .zero, into: &effects)
+        for (peer, count) in [(4, 0), (5, 0), (6, 0), (2, 1)] as [(UInt64, UInt64)] {
+            node.receive(payload(.uniform, 1, 1, process: 9), from: NodeID(peer), at: .zero, into: &effects)
+            #expect(node.counters.delivered == count)
+        }
+    }
+
     @Test func `former members take no space in a causal message`() throws {
         let process: UInt64 = 1_800_000_000_000_000
         var node = Broadcast(localID: NodeID(1), process: process, peers: [NodeID(2)])
@@ -249,8 +274,7 @@ import Testing
         // An unknown node, and a best-effort message that was relayed by a node other than its origin.
         let before = node.counters.malformed
         node.receive(payload(.reliable, 2, 7), from: NodeID(9), at: .zero, into: &effects)
-        node.receive(payload(.reliable, 9, 7), from: NodeID(2), at: .zero, into: &effects)
         node.receive(payload(.bestEffort, 3, 7), from: NodeID(2), at: .zero, into: &effects)
-        #expect(node.counters.malformed == before + 3)
+        #expect(node.counters.malformed == before + 2)
     }
 }

@@ -58,6 +58,7 @@ struct BroadcastWorld {
             guard net.isUp[node] else { return }
             switch effect {
             case .deliver(let message): delivered[node][delivered[node].count - 1].append(message.id)
+            case .missed: break
             case .send(let peer, let bytes):
                 let peer = Int(peer.rawValue) - 1
                 _ = try? net.send(bytes, from: node, to: peer)

@@ -95,7 +95,7 @@ import Testing
         record.recipients = ["a", "b", "c"].map { .init(name: $0, node: nil, state: .delivered) }
         outbox.add(record, [.stored(7), .inboxFull, .stored(9)])
         outbox.await(id(1))
-        #expect(outbox.expectedLogged.map(\.number).sorted() == [7, 9])
+        #expect(outbox.expectedLogged.map(\.offset).sorted() == [7, 9])
         outbox.end(logged: 8, wasTaken: true, at: wall)
         #expect(outbox.changed.isEmpty && states(1) == [.delivered, .delivered, .delivered])
         outbox.end(logged: 7, wasTaken: true, at: wall)

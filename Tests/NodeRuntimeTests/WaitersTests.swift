@@ -108,7 +108,7 @@ import Testing
         hold(2, .change(try read("/jobs/\(JobID(7))?wait=1s")))
         hold(3, .change(try read("/groups/g?wait=1s")))
         hold(4, .change(try read("/groups/g/assignment?worker=w&after=1&wait=1s")))
-        hold(5, .message(try local("/inbox/n1?wait=1s")))
+        hold(5, .message(try local("/inbox/n1?wait=1s"), needsQuorum: false))
         hold(6, .transition(try local("/raft/transitions?wait=1s"), known: 3))
         write("a")
         waiters.needsRecheck = true
@@ -171,7 +171,7 @@ import Testing
 
     @Test mutating func `each waiter expires at its deadline`() throws {
         hold(1, .change(try read("/kv/a?wait=1s&after=1")), until: 30)
-        hold(2, .message(try local("/inbox/n1?wait=1s")), until: 10)
+        hold(2, .message(try local("/inbox/n1?wait=1s"), needsQuorum: false), until: 10)
         hold(3, .change(try read("/kv?wait=1s&after=1")), until: 20)
         #expect(waiters.deadline == .milliseconds(10))
         #expect(due(at: 9) == [])
@@ -186,7 +186,7 @@ import Testing
     @Test mutating func `closing a connection removes its waiter`() throws {
         hold(1, .change(try read("/kv/a?wait=1s&after=1")))
         hold(2, .change(try read("/kv/a?wait=1s&after=1")))
-        hold(3, .message(try local("/inbox/n1?wait=1s")))
+        hold(3, .message(try local("/inbox/n1?wait=1s"), needsQuorum: false))
         hold(4, .change(try read("/kv?wait=1s&after=1")))
         for slot in [1, 3, 4, 9] as [UInt32] { waiters.remove(handle(slot)) }
         // A later connection in the same slot is a different one.
@@ -199,7 +199,7 @@ import Testing
 
     @Test mutating func `shutdown ends all waiters, including those added later`() throws {
         hold(1, .change(try read("/kv/a?wait=1s&after=1")))
-        hold(2, .message(try local("/inbox/n1?wait=1s")))
+        hold(2, .message(try local("/inbox/n1?wait=1s"), needsQuorum: false))
         waiters.endAll()
         #expect(due() == [-1, -2])
         hold(3, .revision(Revision(9), try read("/kv/a")))

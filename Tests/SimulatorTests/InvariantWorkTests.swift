@@ -109,8 +109,7 @@ struct InvariantWorkTests {
     @Test func `I52: detects a task claim or a message that expires early`() throws {
         for (milliseconds, isEarly) in [(960, false), (940, true)] {
             var script = CoordinationScript()
-            let letter = OutgoingMessage(
-                to: [.init(inbox: "n1", isNode: true)], sender: "s", channel: "", body: [], timeToLive: 1_000)
+            let letter = OutgoingMessage { ($0.to, $0.timeToLive) = ([.init(inbox: "n1", isNode: true)], 1_000) }
             let tasks = [Store.Operation.act(add()), .act(claim)]
             for steps in [tasks, [.act(SendLoggedMessage(letter))]] {
                 let invariant = NoEarlyWorkExpiry()
@@ -141,9 +140,7 @@ struct InvariantWorkTests {
             try invariant.check(applied, ghost, term: Term(1), script.index)
         }
         func send() throws -> StoreGhost.Applied {
-            let letter = OutgoingMessage(
-                to: [.init(inbox: "n1", isNode: true), .init(inbox: "p0", isNode: false)], sender: "s",
-                channel: "", body: [1], timeToLive: 1_000)
+            let letter = OutgoingMessage { ($0.to, $0.timeToLive) = ([.init(inbox: "n1", isNode: true), .init(inbox: "p0", isNode: false)], 1_000) }
             return try script.apply(.act(SendLoggedMessage(letter)))
         }
         let register = RegisterParticipant(name: "p0", home: "n1", moves: false, timeToLive: 1_000)
@@ -153,7 +150,7 @@ struct InvariantWorkTests {
         let inboxes = try #require(second.coordination?.inboxes)
         #expect(inboxes.messages["n1"]?.count == 2 && inboxes.messages["p0"]?.count == 2)
         try judge(second)
-        let number = try #require(inboxes.messages["p0"]?.first?.number)
+        let number = try #require(inboxes.messages["p0"]?.first?.offset)
         let take = try script.apply(.act(AcknowledgeInbox(inbox: "p0", [number])))
         try judge(take)
         expectViolation("I53") { try judge(take) }

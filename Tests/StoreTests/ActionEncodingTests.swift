@@ -167,17 +167,15 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
 
     @Test func `the encoding of participant actions is stable`() {
         var log = Transcript()
-        var message = OutgoingMessage(
-            to: [.init(inbox: "p", isNode: false), .init(inbox: "q", isNode: false)], sender: "s",
-            channel: "c", body: [1], timeToLive: 800)
-        message.context = [2]
+        log.store = TimedStore(level: .oldestServed)
+        let send = SendLoggedMessage(OutgoingMessage([1], to: ["p", "q"], ttl: 800), context: [2])
         log.record(
             "register",
             .act(RegisterParticipant(name: "p", home: "n1", moves: true, timeToLive: 9)))
-        log.record("send", .act(SendLoggedMessage(message)))
+        log.record("send", .act(send))
         log.record("acknowledge", .act(AcknowledgeInbox(inbox: "p", [1, 2, 3, 4])))
         log.record("remove", .act(RemoveParticipant(name: "p")))
-        log.record("send to nobody", .act(SendLoggedMessage(message)))
+        log.record("send to nobody", .act(send))
         log.expect(GoldenTranscripts.participants)
     }
 

@@ -6,12 +6,10 @@ import Testing
 extension TimedStore {
     /// Sends a message and returns the delivery result for each recipient.
     fileprivate mutating func send(
-        _ text: String, to names: [String], nodes: [String] = [], for timeToLive: Int64 = 60_000,
+        _ text: String, to names: [String], for timeToLive: Int64 = 60_000,
         id: RequestID? = nil
     ) -> [LoggedDelivery]? {
-        let message = OutgoingMessage(
-            to: names.map { .init(inbox: $0, isNode: nodes.contains($0)) }, sender: "s", channel: "c",
-            body: Array(text.utf8), timeToLive: timeToLive)
+        let message = OutgoingMessage(Array(text.utf8), to: names, ttl: timeToLive)
         guard
             case .coordinated(.participant(.sent(let deliveries))) = apply(
                 .act(SendLoggedMessage(message)), id: id)
@@ -27,113 +25,100 @@ extension TimedStore {
         return count
     }
 
-    fileprivate mutating func enter(_ name: String, for timeToLive: Int64 = 1_000_000_000) {
-        apply(.act(RegisterParticipant(name: name, home: "n1", moves: false, timeToLive: timeToLive)))
-    }
+    fileprivate func numbers(_ inbox: String) -> [UInt64] { unread(in: inbox).map(\.offset) }
 
-    fileprivate func texts(_ inbox: String) -> [String] {
-        keyspace.loggedMessages(in: inbox, limit: .max) { _ in true }.map {
-            String(decoding: $0.body, as: UTF8.self)
-        }
-    }
-
-    fileprivate func numbers(_ inbox: String) -> [UInt64] {
-        keyspace.loggedMessages(in: inbox, limit: .max) { _ in true }.map(\.number)
-    }
+    fileprivate func depth(_ inbox: String) -> Int { keyspace.depth(of: MessageRecipient(named: inbox)) }
 
     /// The number of message and inbox rows.
     fileprivate var inboxRows: Int {
-        keyspace.coordination.count(RowKey(.loggedMessage))
-            + keyspace.coordination.count(RowKey(.loggedInbox))
+        [RowKind.loggedMessage, .loggedInbox, .inboxMessage, .inbox].map { keyspace.coordination.count(RowKey($0)) }
+            .reduce(0, +)
     }
 }
 
 @Suite struct `Logged messages` {
     @Test func `messages stay in the inbox in log order until they are acknowledged`() throws {
         var store = TimedStore()
-        store.enter("a")
-        store.enter("b")
+        store.register("a")
+        store.register("b")
         let id = store.nextRequest()
         let first = store.send("1", to: ["a", "b"], id: id)
         _ = store.send("2", to: ["a"])
         _ = store.send("3", to: ["b", "a"])
-        #expect(store.texts("a") == ["1", "2", "3"] && store.texts("b") == ["1", "3"])
-        let message = store.keyspace.loggedMessages(in: "a", limit: 1) { _ in true }.first
+        #expect(store.bodies(in: "a") == ["1", "2", "3"] && store.bodies(in: "b") == ["1", "3"])
+        let message = store.unread(in: "a").first?.envelope
         #expect(message?.id == id && message?.sender == "s" && message?.channel == "c")
         let number = try #require(store.numbers("a").first)
         #expect(first?.first == .stored(number))
-        #expect(store.keyspace.hasLoggedMessage(number, in: "a"))
+        #expect(store.keyspace.hasMessage(at: number, in: "a"))
         store.ended = []
         let taken = store.take([number], from: "a")
-        #expect(taken == 1 && store.texts("a") == ["2", "3"] && store.texts("b") == ["1", "3"])
+        #expect(taken == 1 && store.bodies(in: "a") == ["2", "3"] && store.bodies(in: "b") == ["1", "3"])
         #expect(store.ended.map(\.number) == [number] && store.ended.map(\.wasTaken) == [true])
         let again = store.take([number], from: "a")
         #expect(again == 0, "taken once")
         let numbers = store.numbers("a")
         let foreign = store.take(numbers, from: "b")
         #expect(foreign == 0, "each inbox has its own numbers")
-        #expect(store.keyspace.loggedCount(in: "a") == 2)
+        #expect(store.depth("a") == 2)
     }
 
     @Test func `a message's context is stored with it, and an oversized context is rejected`() throws {
-        var store = TimedStore()
-        var message = OutgoingMessage(
-            to: [.init(inbox: "n1", isNode: true)], sender: "s", channel: "c", body: [1], timeToLive: 9)
-        message.context = [7, 8]
-        for _ in 0..<3 { store.apply(.act(SendLoggedMessage(message))) }
-        let messages = store.keyspace.loggedMessages(in: "n1", limit: 9) { _ in true }
-        #expect(messages.map(\.context) == [[7, 8], [7, 8], [7, 8]])
-        let later = store.keyspace.loggedMessages(in: "n1", after: messages[1].number, limit: 9) { _ in true }
+        var store = TimedStore(level: .oldestServed)
+        let message = OutgoingMessage([1], to: ["n1"], ttl: 9)
+        for _ in 0..<3 { store.apply(.act(SendLoggedMessage(message, context: [7, 8]))) }
+        let messages = store.unread(in: "n1")
+        #expect(messages.map(\.envelope?.stamp) == [[7, 8], [7, 8], [7, 8]])
+        let later = store.keyspace.messages(to: message.to[0], on: nil, after: messages[1].offset, limit: 9)
         #expect(later == [messages[2]])
-        message.context = [UInt8](repeating: 0, count: Limits.messageContextBytes + 1)
-        let refused = store.apply(.act(SendLoggedMessage(message)))
-        #expect(refused == .rejected(.malformedCommand) && store.keyspace.loggedCount(in: "n1") == 3)
+        let context = [UInt8](repeating: 0, count: Limits.messageContextBytes + 1)
+        let refused = store.apply(.act(SendLoggedMessage(message, context: context)))
+        #expect(refused == .rejected(.malformedCommand) && store.depth("n1") == 3)
     }
 
     @Test func `each recipient is checked separately, and unknown recipients get no message`() {
         var store = TimedStore()
-        store.enter("a")
-        let mixed = store.send("x", to: ["nobody", "a", "n2"], nodes: ["n2"])
+        store.register("a")
+        let mixed = store.send("x", to: ["nobody", "a", "n2"])
         #expect(mixed?.first == .unknown && mixed?.count == 3)
-        #expect(store.texts("a") == ["x"] && store.texts("n2") == ["x"] && store.texts("nobody") == [])
+        #expect(store.bodies(in: "a") == ["x"] && store.bodies(in: "n2") == ["x"] && store.bodies(in: "nobody") == [])
         let before = store.keyspace.coordination.count
-        let message = OutgoingMessage(
-            to: [.init(inbox: "nobody", isNode: false)], sender: "s", channel: "c", body: [], timeToLive: 1)
+        let message = OutgoingMessage([], to: ["nobody"])
         let refused = store.apply(.act(SendLoggedMessage(message)))
-        #expect(refused == .rejected(.coordination(.participant(.notFound("nobody")))))
+        #expect(refused == .rejected(.coordination(.inbox(InboxRejection(.notFound, "nobody")))))
         #expect(store.keyspace.coordination.count == before)
     }
 
     @Test func `messages outlive the participant's lease and expire by their own TTL`() {
         var store = TimedStore()
-        store.enter("a", for: 1_000)
+        store.register("a", for: 1_000)
         _ = store.send("long", to: ["a"], for: 10_000)
         _ = store.send("short", to: ["a"], for: 3_000)
         store.advance(2_000)
-        #expect(store.keyspace.participant("a") == nil && store.texts("a") == ["long", "short"])
-        store.enter("a")
+        #expect(store.keyspace.participant("a") == nil && store.bodies(in: "a") == ["long", "short"])
+        store.register("a")
         store.ended = []
         store.advance(1_100)
-        #expect(store.texts("a") == ["long"])
+        #expect(store.bodies(in: "a") == ["long"])
         #expect(store.ended.map(\.wasTaken) == [false])
         store.advance(7_000)
-        #expect(store.texts("a") == [] && store.inboxRows == 0)
+        #expect(store.bodies(in: "a") == [] && store.inboxRows == 0)
         #expect(store.keyspace.coordination.timerCount == 1, "that of the participant's lease")
     }
 
     @Test func `a message may wait for 30 days`() {
         var store = TimedStore()
-        store.enter("a")
+        store.register("a")
         _ = store.send("long", to: ["a"], for: Limits.messageMilliseconds)
         store.advance(Limits.messageMilliseconds - 1)
-        #expect(store.texts("a") == ["long"])
+        #expect(store.bodies(in: "a") == ["long"])
         store.advance(1)
-        #expect(store.texts("a") == [] && store.inboxRows == 0)
+        #expect(store.bodies(in: "a") == [] && store.inboxRows == 0)
     }
 
     @Test func `a wall-clock jump neither expires nor extends a message`() {
         var store = TimedStore()
-        store.enter("a")
+        store.register("a")
         _ = store.send("long", to: ["a"], for: 10_000)
         _ = store.send("short", to: ["a"], for: 1_000)
         // The log time jumps an hour ahead and then stays there for an hour.
@@ -141,33 +126,31 @@ extension TimedStore {
         _ = store.send("later", to: ["a"], for: 2_000)
         store.clockOffset = 0
         store.advance(1_500)
-        #expect(store.texts("a") == ["long", "later"])
+        #expect(store.bodies(in: "a") == ["long", "later"])
         store.advance(1_000)
-        #expect(store.texts("a") == ["long"])
+        #expect(store.bodies(in: "a") == ["long"])
         store.advance(8_000)
-        #expect(store.texts("a") == [])
+        #expect(store.bodies(in: "a") == [])
     }
 
     @Test func `a full inbox rejects messages until some are acknowledged`() {
         var store = TimedStore()
-        store.enter("a")
-        store.enter("b")
+        store.register("a")
+        store.register("b")
         let big = String(repeating: "x", count: 1 << 20)
         for _ in 0..<15 { _ = store.send(big, to: ["a"]) }
-        let full = OutgoingMessage(
-            to: [.init(inbox: "a", isNode: false)], sender: "s", channel: "c", body: Array(big.utf8),
-            timeToLive: 1)
+        let full = OutgoingMessage(Array(big.utf8), to: ["a"])
         let refused = store.apply(.act(SendLoggedMessage(full)))
-        #expect(refused == .rejected(.coordination(.participant(.inboxFull("a")))))
+        #expect(refused == .rejected(.coordination(.inbox(InboxRejection(.full, "a")))))
         let both = store.send(big, to: ["a", "b"])
-        #expect(both?.first == .inboxFull && store.texts("b").count == 1)
+        #expect(both?.first == .inboxFull && store.bodies(in: "b").count == 1)
         let first = store.numbers("a").prefix(1)
         _ = store.take(Array(first), from: "a")
         let again = store.send(big, to: ["a"])
         #expect(again?.count == 1)
-        for _ in 0..<Limits.inboxMessages { _ = store.send("", to: ["n1"], nodes: ["n1"]) }
-        #expect(store.keyspace.loggedCount(in: "n1") == Limits.inboxMessages)
-        let last = store.send("", to: ["n1"], nodes: ["n1"])
+        for _ in 0..<Limits.inboxMessages { _ = store.send("", to: ["n1"]) }
+        #expect(store.depth("n1") == Limits.inboxMessages)
+        let last = store.send("", to: ["n1"])
         #expect(last == nil)
     }
 
@@ -181,9 +164,9 @@ extension TimedStore {
             var until: Int64
         }
         var random = TestRandom(seed: UInt64(seed))
-        var store = TimedStore()
+        var store = TimedStore(level: seed % 2 == 0 ? .newest : .oldestServed)
         let names = ["a", "b", "n1"]
-        for name in names.dropLast() { store.enter(name) }
+        for name in names.dropLast() { store.register(name) }
         var model: [String: [Kept]] = [:]
         var sent = 0
         for _ in 0..<600 {
@@ -193,7 +176,7 @@ extension TimedStore {
                 guard !to.isEmpty else { continue }
                 sent += 1
                 let time = Int64(1 + random.below(5_000))
-                _ = store.send("\(sent)", to: to, nodes: ["n1"], for: time)
+                _ = store.send("\(sent)", to: to, for: time)
                 for name in to {
                     model[name, default: []].append(Kept(text: "\(sent)", until: store.now + time))
                 }
@@ -213,8 +196,8 @@ extension TimedStore {
                 #expect(isSame)
             }
             for name in names {
-                #expect(store.texts(name) == (model[name] ?? []).map(\.text), "seed \(seed)")
-                #expect(store.keyspace.loggedCount(in: name) == model[name]?.count ?? 0)
+                #expect(store.bodies(in: name) == (model[name] ?? []).map(\.text), "seed \(seed)")
+                #expect(store.depth(name) == model[name]?.count ?? 0)
             }
         }
         store.advance(6_000)
@@ -223,10 +206,7 @@ extension TimedStore {
 
     @Test func `malformed send and acknowledge commands are rejected`() throws {
         func message(_ names: [String], _ time: Int64 = 1, sender: String = "s") -> any ParticipantAction {
-            SendLoggedMessage(
-                OutgoingMessage(
-                    to: names.map { .init(inbox: $0, isNode: false) }, sender: sender, channel: "c", body: [],
-                    timeToLive: time))
+            SendLoggedMessage(OutgoingMessage([], to: names, sender: sender, ttl: time))
         }
         for command: any ParticipantAction in [
             message([]), message([""]), message([String](repeating: "a", count: 129)), message(["a"], 0),

@@ -171,8 +171,8 @@ private func acknowledge(_ offset: UInt64, by name: String = "a", after: UInt64?
             .transaction(Transaction(then: [.transaction(nested)])),
         ]
         let old = Keyspace(level: .oldestServed)
-        #expect(operations.allSatisfy { old.lacksSupport(forTopicsIn: $0) })
-        #expect(!operations.contains { store.keyspace.lacksSupport(forTopicsIn: $0) })
-        #expect(!old.lacksSupport(forTopicsIn: .act(PutRole { $0.grants = [.everything] })))
+        #expect(operations.allSatisfy { old.lacksSupport(forSequencesIn: $0) })
+        #expect(!operations.contains { store.keyspace.lacksSupport(forSequencesIn: $0) })
+        #expect(!old.lacksSupport(forSequencesIn: .act(PutRole { $0.grants = [.everything] })))
     }
 }

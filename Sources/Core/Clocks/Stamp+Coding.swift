@@ -47,6 +47,8 @@ extension Stamp {
     public mutating func follow(_ earlier: Stamp) {
         if let other = earlier.lamport { lamport = max(lamport ?? 0, min(other, ProcessClocks.maxCount) + 1) }
         if let other = earlier.hybrid { hybrid = max(hybrid ?? other, other.next) }
-        if let own = vector, let other = earlier.vector { vector = VectorTime(own.merged(with: other).counts) }
+        if let own = vector, let other = earlier.vector {
+            vector = VectorTime(own.merged(with: other).counts)
+        }
     }
 }

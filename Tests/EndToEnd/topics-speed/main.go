@@ -1,7 +1,7 @@
 // A load generator for topics-speed.sh. It speaks both protocols on plain sockets, and finds the
 // boundaries of messages without decoding them.
 //
-// usage: main.go parley|nats PORT TOPIC publish|batch|deliver CLIENTS MESSAGES BYTES
+// usage: main.go parley|inbox|nats PORT TOPIC publish|batch|deliver CLIENTS MESSAGES BYTES
 //
 // It uses the nodes on PORT and the next two ports, and prints the messages per second.
 package main
@@ -109,6 +109,26 @@ func (p *parley) consume(name string, limit int) int {
 	return count
 }
 
+// inbox uses a participant in place of a topic, and has one reader.
+type inbox struct{ parley }
+
+func (p *inbox) create() { p.call("PUT /participants/"+p.topic+"?ttl=1h", nil) }
+
+func (p *inbox) publish(body []byte, count int) {
+	if count == 1 {
+		p.call("POST /messages/"+p.topic, body)
+		return
+	}
+	list := strings.Repeat(fmt.Sprintf(`,{"to":"%s","body":"%s"}`, p.topic, body), count)
+	p.call("POST /messages", []byte("["+list[1:]+"]"))
+}
+
+func (p *inbox) subscribe(string) {}
+
+func (p *inbox) consume(_ string, limit int) int {
+	return bytes.Count(p.call(fmt.Sprintf("GET /inbox/%s?max=%d&wait=10s&ack=auto", p.topic, limit), nil), []byte(`"body":`))
+}
+
 type nats struct {
 	socket
 	inbox string
@@ -179,6 +199,9 @@ func connect(system string, port int, topic string, id int) client {
 	stream := bufio.NewReadWriter(bufio.NewReaderSize(connection, 64<<10), bufio.NewWriterSize(connection, 64<<10))
 	if system == "parley" {
 		return &parley{socket{ReadWriter: stream, topic: topic}}
+	}
+	if system == "inbox" {
+		return &inbox{parley{socket{ReadWriter: stream, topic: topic}}}
 	}
 	n := &nats{socket{ReadWriter: stream, topic: topic}, fmt.Sprintf("_INBOX.%d.%d", os.Getpid(), id)}
 	fmt.Fprintf(n, "CONNECT {\"verbose\":false}\r\nSUB %s 1\r\n", n.inbox)

@@ -21,16 +21,15 @@ import Wire
     init() throws {
         harness = try ComponentHarness()
         let directory = ParticipantDirectory(environment: harness.environment, core: harness.core)
-        let recorder = GlobalSnapshotRecorder(services: harness.services, directory: directory)
-        receiver = MessageReceiver(
-            services: harness.services, directory: directory, snapshotRecorder: recorder)
-        reader = InboxReader(
-            services: harness.services, directory: directory, snapshotRecorder: recorder, receiver: receiver)
+        receiver = MessageReceiver(services: harness.services, directory: directory)
+        harness.services.delegates.links = receiver
+        reader = InboxReader(services: harness.services)
         let peerSender = PeerSender(
             services: harness.services, injector: nil, validator: PeerValidator(services: harness.services))
         sender = MessageSender(
             services: harness.services, peerSender: peerSender,
-            longPolls: LongPollManager(services: harness.services), directory: directory)
+            longPolls: LongPollManager(services: harness.services), directory: directory,
+            receiver: receiver)
     }
 
     @discardableResult
@@ -46,10 +45,10 @@ import Wire
 
     @Test func `a message stays in the inbox until it is acknowledged`() throws {
         try send("hello", to: "n1")
-        let message = try #require(harness.services.inboxes["n1"].first(1, channel: nil).first).content
+        let message = try #require(harness.services.inboxes["n1"].first(1, channel: nil).first).item
         #expect(message.body == Array("hello".utf8) && reader.depth(of: "n1") == 1)
         #expect(harness.services.outbox.record(message.id)?.isFinal == false)
-        #expect(reader.acknowledge(message.id.description, of: "n1", andAllBefore: false) == 1)
+        #expect(receiver.consume(harness.services.inboxes["n1"].messages, from: "n1") == 1)
         #expect(reader.depth(of: "n1") == 0 && harness.services.outbox.record(message.id)?.isFinal == true)
     }
 
@@ -62,57 +61,50 @@ import Wire
         #expect(reader.depth(of: "n1") == 1)
     }
 
-    @Test func `a global snapshot omits the clock of a logged message that was sent after it`() throws {
-        let links = harness.datagrams.links
-        let now = harness.environment.now
-        let id = try #require(links.beginSnapshot(without: [], at: now))
-        let sentAt: UInt64 = 1_000
-        var message = OutgoingMessage(
-            to: [.init(inbox: "n1", isNode: true)], sender: "n1", channel: "c", body: [1], timeToLive: 60_000)
-        let marker = GlobalSnapshotStamp(node: id.origin, process: links.snapshots.process, snapshots: [id])
-        message.context = LoggedContext(Stamp(lamport: sentAt), marker).encoded()
-        harness.commit(.act(SendLoggedMessage(message)))
+    private func log(_ body: UInt8, on channel: String, at lamport: UInt64 = 1) {
+        var message = OutgoingMessage()
+        (message.to, message.channel, message.body) = ([reader.recipient("n1")], channel, [body])
+        let stamp = Stamp(lamport: lamport).encoded(within: .max)
+        harness.commit(.act(SendLoggedMessage(message, context: stamp)))
+    }
 
-        let (request, _) = try harness.request(.get, "/inbox/n1")
-        guard case .local(let plan) = request.plan, case .inbox(let query) = plan.view else {
-            throw UnexpectedPlan()
+    private func view(_ method: HTTP.Method, _ target: String) throws -> LocalPlan.View {
+        guard case .local(let plan) = try harness.request(method, target).0.plan else { throw UnexpectedPlan() }
+        return plan.view
+    }
+
+    private func items() throws -> [InboxItem] {
+        guard case .inbox(let query) = try view(.get, "/inbox/n1") else { throw UnexpectedPlan() }
+        return reader.show(reader.peek(query, limit: 9), query)
+    }
+
+    @Test func `reading counts attempts, and moves the clocks past those of the sender`() throws {
+        log(1, on: "c", at: 1_000)
+        #expect(try items().map(\.attempt) == [1] && items().map(\.attempt) == [2])
+        #expect(try #require(harness.services.clocks.stamp.lamport) > 1_000)
+    }
+
+    @Test func `upto covers the earlier messages of its channel, logged or not`() throws {
+        log(1, on: "default")
+        log(2, on: "other")
+        try send("3", to: "n1")
+        log(4, on: "default")
+        try send("5", to: "n1")
+        let all = try items()
+        #expect(all.map(\.body) == [[1], [2], Array("3".utf8), [4], Array("5".utf8)])
+        for (last, logged) in [(2, [0]), (3, [0, 3])] {
+            guard case .acknowledge(let request) = try view(.post, "/inbox/n1/ack?upto=\(all[last].id)") else {
+                throw UnexpectedPlan()
+            }
+            let found = try #require(reader.find(request))
+            #expect(found.offsets == logged.map { all[$0].order } && found.fromLinks.map(\.item.id) == [all[2].id])
         }
-        #expect(reader.next(in: "n1", query, limit: 1).logged.count == 1)
-
-        let snapshot = GlobalSnapshot(
-            try #require(links.endSnapshot(id, at: now)), harness.environment.memberList, [],
-            at: harness.environment.wall)
-        #expect(try #require(snapshot.processes.first?.state?.stamp.lamport) < sentAt)
-        #expect(try #require(harness.services.clocks.stamp.lamport) > sentAt)
     }
 
-    @Test(arguments: [true, false])
-    func `a global snapshot has an atomic broadcast only if it was sent before`(isBefore: Bool) throws {
-        let links = harness.datagrams.links
-        let now = harness.environment.now
-        let id = try #require(links.beginSnapshot(without: [], at: now))
-        let sentAt: UInt64 = 1_000
-        var announcement = Announcement(sender: "n1", channel: "c", body: [1])
-        let marker = GlobalSnapshotStamp(
-            node: id.origin, process: links.snapshots.process, snapshots: isBefore ? [] : [id])
-        announcement.context = LoggedContext(Stamp(lamport: sentAt), marker).encoded()
-        receiver.deliver(announcement, id: harness.core.nextRequestID())
-
-        let snapshot = GlobalSnapshot(
-            try #require(links.endSnapshot(id, at: now)), harness.environment.memberList, [],
-            at: harness.environment.wall)
-        #expect(snapshot.messages.map(\.item.stamp.lamport) == (isBefore ? [sentAt] : []))
-        #expect(try #require(snapshot.processes.first?.state?.stamp.lamport) < sentAt)
-        #expect(try #require(harness.services.clocks.stamp.lamport) > sentAt)
-        #expect(reader.depth(of: "n1") == 1)
-    }
-
-    @Test func `an atomic broadcast has timestamps`() throws {
-        let (request, _) = try harness.request(.post, "/broadcast?abstraction=atomic", body: "x")
-        guard case .write(let plan) = request.plan, plan.needsSendContext else { throw UnexpectedPlan() }
-        let operation = sender.stamped(plan).operation(at: harness.core.keyspace.revision)
-        guard case .coordinate(.announce(let announcement)) = operation else { throw UnexpectedPlan() }
-        #expect(LoggedContext(announcement.context).stamp.lamport != nil)
+    @Test func `a repeated message is marked while the original is in the inbox`() throws {
+        let note = InboxMessage(sender: "n2", recipient: "n1", channel: "c", id: .init(high: 1, low: 1), body: [])
+        for _ in 0..<2 { receiver.deliver(note, mayRepeat: true) }
+        #expect(try items().map(\.isDuplicate) == [false, true])
     }
 
     @Test func `only messages for local inboxes are stored`() {

@@ -69,7 +69,8 @@ struct SendSubcommand: ParsableCommand, AcceptsRawBytes {
         let good = wait ? ["delivered", "acked"] : ["delivered", "sent"]
         for delivery in (try? JSONValue(parsing: response.body))?["deliveries"]?.members ?? [] {
             guard let state = delivery.value.string, !good.contains(state) else { continue }
-            throw CommandFailure(.failure, "the message has not reached '\(delivery.name)': its status is \(state)")
+            throw CommandFailure(
+                .failure, "the message has not reached '\(delivery.name)': its status is \(state)")
         }
     }
 }

@@ -35,7 +35,8 @@ extension Transaction {
             case .transaction(let nested): if !nested.fits(&budget) { return false }
             case .list(_, let limit): if limit < 1 || limit > Transaction.maxListCount { return false }
             case .leasedPut(let key, _, _, _): if key.count > Limits.leasedKeyBytes { return false }
-            case .put, .delete, .deleteRange, .increment, .get, .enqueue, .acknowledge, .topic, .participant: break
+            case .put, .delete, .deleteRange, .increment, .get, .enqueue, .acknowledge, .topic, .participant:
+                break
             }
         }
         budget.depth += 1

@@ -84,11 +84,14 @@ package final class LinkLayer {
 
     /// Sends an unfragmented message. If the link is full or the message expires, `gap` is reported instead.
     private func post(
-        _ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, orReport gap: LinkGap? = nil, at now: Instant
+        _ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, orReport gap: LinkGap? = nil,
+        at now: Instant
     ) {
         let number: UInt64? = try? links[peer]?.send(
             bytes, kind: kind.rawValue, on: .perfect, expires: now + Self.deliveryTimeout, at: now)
-        if let gap, links[peer] != nil { gaps[peer, default: PendingGaps()].add(gap, unlessDelivered: number) }
+        if let gap, links[peer] != nil {
+            gaps[peer, default: PendingGaps()].add(gap, unlessDelivered: number)
+        }
         peersToFlush.insert(peer)
     }
 

@@ -52,7 +52,8 @@ final class InboxHandler: EnvironmentAccess {
 
     func resume(_ waiter: Waiter, plan: LocalPlan, isOver: Bool) {
         guard case .inbox(let query) = plan.view, !longPolls.dropIfSilent(waiter.handle) else { return }
-        attempt(Read(plan: plan, query: query, handle: waiter.handle, deadline: isOver ? now : waiter.deadline))
+        attempt(
+            Read(plan: plan, query: query, handle: waiter.handle, deadline: isOver ? now : waiter.deadline))
     }
 
     func rowChanged(_ row: RowKey) {
@@ -103,7 +104,8 @@ final class InboxHandler: EnvironmentAccess {
     private func attempt(_ read: Read, isConfirmed: Bool = false) {
         let (query, handle): (InboxQuery, RequestHandle) = (read.query, read.handle)
         let retry: () -> Void = { [self] in attempt(read, isConfirmed: true) }
-        guard isServed(query.participant, read.plan, on: handle, isConfirmed: isConfirmed, retry: retry) else {
+        guard isServed(query.participant, read.plan, on: handle, isConfirmed: isConfirmed, retry: retry)
+        else {
             return
         }
         renewer.noteReader(of: query.participant)
@@ -131,7 +133,8 @@ final class InboxHandler: EnvironmentAccess {
     private func park(_ read: Read) {
         let needsQuorum: Bool = !reader.usesLinks(read.query.participant)
         longPolls.park(
-            read.handle, .message(read.plan, needsQuorum: needsQuorum), until: read.deadline, read.plan.traits)
+            read.handle, .message(read.plan, needsQuorum: needsQuorum), until: read.deadline, read.plan.traits
+        )
     }
 
     private func take(_ read: Read, limit: Int, orElse fallback: (() -> Void)?) {
@@ -140,7 +143,9 @@ final class InboxHandler: EnvironmentAccess {
         reader.take(query, limit: limit, on: handle) { [self] result in
             switch result {
             case .success(var batch):
-                guard transport.isWaiting(handle) else { return reader.giveBack(batch, to: query.participant) }
+                guard transport.isWaiting(handle) else {
+                    return reader.giveBack(batch, to: query.participant)
+                }
                 batch.fromLinks = reader.linkMessages(query, limit: query.max - batch.count)
                 // Another reader was faster.
                 if batch.count == 0, now < read.deadline { return park(read) }
@@ -171,7 +176,8 @@ final class InboxHandler: EnvironmentAccess {
 
     private func begin(_ stream: InboxStream, _ read: Read) {
         let source: InboxSource = InboxSource(
-            read.query, stream.format, on: read.handle, reader: reader, streams: streams, longPolls: longPolls,
+            read.query, stream.format, on: read.handle, reader: reader, streams: streams,
+            longPolls: longPolls,
             responder: responder)
         let traits: RequestTraits = read.plan.traits
         streamer.begin(
@@ -182,7 +188,8 @@ final class InboxHandler: EnvironmentAccess {
     // MARK: Acknowledgements
 
     private func acknowledge(
-        _ request: InboxAcknowledgement, _ plan: LocalPlan, on handle: RequestHandle, isConfirmed: Bool = false
+        _ request: InboxAcknowledgement, _ plan: LocalPlan, on handle: RequestHandle,
+        isConfirmed: Bool = false
     ) {
         let name: String = request.participant
         let retry: () -> Void = { [self] in acknowledge(request, plan, on: handle, isConfirmed: true) }
@@ -202,7 +209,8 @@ final class InboxHandler: EnvironmentAccess {
         reader.submit(AcknowledgeInbox(inbox: name, offsets), on: handle) { [self] result in
             switch result {
             case .success(let outcome): if case .consumed(let count) = outcome { respond(count) }
-            case .failure(let problem): responder.reject(handle, problem.code, plan.traits, detail: problem.detail)
+            case .failure(let problem):
+                responder.reject(handle, problem.code, plan.traits, detail: problem.detail)
             }
         }
     }

@@ -33,7 +33,9 @@ struct InboxBatch {
     var items: [InboxItem] {
         var (items, rest): ([InboxItem], ArraySlice<LinkInbox.Message>) = ([], fromLinks[...])
         for message in logged {
-            while let next = rest.first, next.logOffset < message.offset { items.append(rest.removeFirst().item) }
+            while let next = rest.first, next.logOffset < message.offset {
+                items.append(rest.removeFirst().item)
+            }
             items.append(InboxItem(message))
         }
         return items + rest.map(\.item)
@@ -139,7 +141,8 @@ final class InboxReader: EnvironmentAccess {
                 })
         }
         submitter.submit(
-            .act(action), token: core.pending.insert(handle.map { .inboxWrite($0, resume) } ?? .proposal(resume)),
+            .act(action),
+            token: core.pending.insert(handle.map { .inboxWrite($0, resume) } ?? .proposal(resume)),
             id: core.nextRequestID(), deadline: now + Self.timeout, on: handle)
     }
 
@@ -186,7 +189,8 @@ final class InboxReader: EnvironmentAccess {
         }
         let target: InboxItem? =
             linked?.item
-            ?? core.keyspace.messages(to: owner, on: nil, after: offset - 1, limit: 1).first.map(InboxItem.init)
+            ?? core.keyspace.messages(to: owner, on: nil, after: offset - 1, limit: 1).first.map(
+                InboxItem.init)
         guard let target, target.belongs(to: request.channel) else { return ([], []) }
         guard request.includesEarlier else { return linked.map { ([], [$0]) } ?? ([offset], []) }
         // After a gap that concerns all channels, the reader must name its own.

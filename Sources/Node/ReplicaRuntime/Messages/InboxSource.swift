@@ -31,7 +31,9 @@ final class InboxSource: StreamSource {
         (self.query, self.format, self.handle, self.reader) = (query, format, handle, reader)
         (self.streams, self.longPolls, self.responder) = (streams, longPolls, responder)
         // The kind of topic decides whether the stream ends when the node loses its quorum.
-        topic = reader.usesLinks(query.participant) ? .inbox(query.participant) : .topic(.inbox(query.participant))
+        topic =
+            reader.usesLinks(query.participant)
+            ? .inbox(query.participant) : .topic(.inbox(query.participant))
     }
 
     func next(limit: Int) -> StreamChunk {
@@ -78,7 +80,9 @@ final class InboxSource: StreamSource {
         isTaking = false
         switch result {
         case .success(let batch):
-            guard streams.format(of: handle) != nil else { return reader.giveBack(batch, to: query.participant) }
+            guard streams.format(of: handle) != nil else {
+                return reader.giveBack(batch, to: query.participant)
+            }
             pending = batch
         case .failure(let problem): failure = problem
         }

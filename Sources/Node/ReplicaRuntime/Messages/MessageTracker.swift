@@ -36,7 +36,8 @@ final class MessageTracker: LoopComponent {
             do throws(ClockError) { try clocks.observe(Stamp(hybrid: time)) } catch {
                 responder.send(
                     handle,
-                    responder.api.render(pastState: error, traits: plan.traits, context: core.responseContext()))
+                    responder.api.render(
+                        pastState: error, traits: plan.traits, context: core.responseContext()))
                 return nil
             }
         }
@@ -45,14 +46,17 @@ final class MessageTracker: LoopComponent {
         // The replicas of a node count their events separately, and only the root's are the node's.
         if policy.isMovable { stamp.vector = nil }
         plan.attach(
-            stamp, id: core.nextRequestID(), trace: tracer.trace(of: handle), hasInboxes: core.keyspace.hasInboxes)
+            stamp, id: core.nextRequestID(), trace: tracer.trace(of: handle),
+            hasInboxes: core.keyspace.hasInboxes)
         return plan
     }
 
     /// Records the messages that a write has sent. Returns true if the response waits for their delivery.
     func track(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) -> Bool {
         var (id, outcome, isReplay): (RequestID, Outcome, Bool) = (id, outcome, false)
-        if case .replayed(let first, let original) = outcome { (id, outcome, isReplay) = (original, first, true) }
+        if case .replayed(let first, let original) = outcome {
+            (id, outcome, isReplay) = (original, first, true)
+        }
         guard let sent = outcome.sentMessages(id: id) else { return false }
         clocks.merge(Stamp(leading: sent.stamp))
         for (record, message) in zip(plan.records(of: sent, at: wall), sent.messages)
@@ -85,7 +89,8 @@ final class MessageTracker: LoopComponent {
         responder.send(
             handle,
             responder.api.render(
-                record: readableRecord(id, on: handle), of: id, traits: traits, context: core.responseContext()))
+                record: readableRecord(id, on: handle), of: id, traits: traits,
+                context: core.responseContext()))
     }
 
     /// Resumes a request that waits for the delivery of its message.
@@ -95,7 +100,8 @@ final class MessageTracker: LoopComponent {
         if !waiters.has(.delivery(id)) { outbox.endAwaiting(id) }
         var context: ResponseContext = core.responseContext()
         context.requestID = id
-        responder.send(waiter.handle, responder.api.render(awaited: plan, record: record, of: id, context: context))
+        responder.send(
+            waiter.handle, responder.api.render(awaited: plan, record: record, of: id, context: context))
     }
 
     /// Returns a message's delivery record, if the caller sent the message or has read permission for all of
@@ -106,7 +112,8 @@ final class MessageTracker: LoopComponent {
         let isReadable: Bool = record.recipients.allSatisfy { recipient in
             permissions.allows(RequiredPermission(.read, .participants, recipient.inbox), on: handle)
                 || isOwn
-                    && permissions.allows(RequiredPermission(.write, .participants, recipient.inbox), on: handle)
+                    && permissions.allows(
+                        RequiredPermission(.write, .participants, recipient.inbox), on: handle)
         }
         return isReadable ? record : nil
     }

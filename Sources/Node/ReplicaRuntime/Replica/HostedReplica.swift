@@ -175,9 +175,11 @@ package final class HostedReplica: LoopComponent {
         switch core.pending.remove(token) {
         case .write(let handle, let plan): writes.fail(plan, id, code, detail: detail, on: handle)
         case .importing(let importing): imports.advance(importing, after: .failed(code))
-        case .proposal(let completion), .inboxWrite(_, let completion): completion(.failure(Problem(code, detail)))
+        case .proposal(let completion), .inboxWrite(_, let completion):
+            completion(.failure(Problem(code, detail)))
         case .renewal(let handle, _): holds.retryRenewal(of: handle)
-        case .read, .local, .message, .messages, .log, .largeBody, .continuation, .inboxRead, .hashing, .background, nil:
+        case .read, .local, .message, .messages, .log, .largeBody, .continuation, .inboxRead, .hashing,
+            .background, nil:
             break
         }
     }

@@ -15,7 +15,8 @@ final class RequestResumer: EnvironmentAccess {
     private let messages: MessageTracker
 
     init(
-        services: RequestServices, replica: HostedReplica, downloads: BackupDownloads, queries: ReplicaQueryHandler
+        services: RequestServices, replica: HostedReplica, downloads: BackupDownloads,
+        queries: ReplicaQueryHandler
     ) {
         environment = services.environment
         delegates = services.delegates

@@ -8,7 +8,7 @@ import Store
 /// send their readers here, and the loss of that memory leaves a gap.
 final class LinkMessageReporter: LoopComponent {
     /// The record outlasts the messages, so that a steady flow causes no writes.
-    private static let linger: Instant.TimeAmount = .seconds(10)
+    private static let linger: Instant.TimeAmount = .seconds(2)
     private static let interval: Instant.TimeAmount = .seconds(1)
 
     let environment: NodeEnvironment
@@ -52,7 +52,9 @@ final class LinkMessageReporter: LoopComponent {
         for inbox in core.keyspace.inboxes(limit: .max) { inboxChanged(inbox.name) }
     }
 
-    private func isHome(of name: String) -> Bool { core.keyspace.participant(name)?.home == configuration.name }
+    private func isHome(of name: String) -> Bool {
+        core.keyspace.participant(name)?.home == configuration.name
+    }
 
     private func report() {
         for (name, until) in watched.sorted(by: { $0.key < $1.key }) where !reporting.contains(name) {

@@ -21,7 +21,9 @@ extension HTTPAPI {
     private func snapshot(of keyspace: Keyspace, _ traits: RequestTraits, _ context: ResponseContext)
         -> HTTP.Response
     {
-        guard keyspace.hasInboxes else { return problem(.upgradeUnfinished, traits: traits, context: context) }
+        guard keyspace.hasInboxes else {
+            return problem(.upgradeUnfinished, traits: traits, context: context)
+        }
         let inboxes: [Inbox] = keyspace.inboxes(limit: .max)
         let names: [String] = keyspace.participants(limit: .max).map(\.name) + inboxes.map(\.name) + nodeNames
         let processes: [MessageRecipient] = Set(names).sorted().map(recipient)
@@ -38,7 +40,8 @@ extension HTTPAPI {
             }
         }
         guard bytes <= Self.maxSnapshotBytes else {
-            let detail: String = "the states and unconsumed messages exceed \(Self.maxSnapshotBytes >> 20) MiB"
+            let detail: String =
+                "the states and unconsumed messages exceed \(Self.maxSnapshotBytes >> 20) MiB"
             return problem(.contentTooLarge, detail: detail, traits: traits, context: context)
         }
         let open: [String] = inboxes.filter { $0.linkProcess != 0 }.map { "*->\($0.name)" }
@@ -54,8 +57,9 @@ extension HTTPAPI {
         }
     }
 
-    private func writeStates(of processes: [MessageRecipient], in keyspace: Keyspace, to json: inout JSONWriter)
-    {
+    private func writeStates(
+        of processes: [MessageRecipient], in keyspace: Keyspace, to json: inout JSONWriter
+    ) {
         json.name("states")
         json.beginObject()
         for process in processes {

@@ -34,7 +34,9 @@ extension WritePlan {
         guard case .operation(let operation) = change else { return }
         let bytes: [UInt8] = stamp.encoded(within: Store.Limits.messageContextBytes - Self.emptyMarker.count)
         let context: SendContext = SendContext {
-            ($0.id, $0.stamp, $0.traceparent, $0.traceState) = (id, bytes, trace?.traceparent, trace?.state ?? "")
+            ($0.id, $0.stamp, $0.traceparent, $0.traceState) = (
+                id, bytes, trace?.traceparent, trace?.state ?? ""
+            )
         }
         if case .coordinate(.announce(var announcement)) = operation {
             announcement.context = bytes + Self.emptyMarker
@@ -95,7 +97,7 @@ extension HTTPAPI {
     }
 
     func outgoing(_ message: MessagePlan) throws(Problem) -> OutgoingMessage {
-        guard !message.names.isEmpty else {
+        guard !message.names.isEmpty || message.mayUseLinks else {
             throw Problem(.badRequest, "there is no other node to send the message to")
         }
         var outgoing: OutgoingMessage = OutgoingMessage()
@@ -156,7 +158,9 @@ extension HTTPAPI {
         transaction.then.removeLast()
         return writeResponse(plan, revision: revision, context: context) { json in
             guard case .step(let messages) = plan.sending else {
-                var state: SequenceMessage = SequenceMessage { ($0.body, $0.time) = (step.state ?? [], sent.time) }
+                var state: SequenceMessage = SequenceMessage {
+                    ($0.body, $0.time) = (step.state ?? [], sent.time)
+                }
                 state.envelope = MessageEnvelope { $0.stamp = sent.stamp }
                 return write(state: state, of: step.participant.inbox, home: sent.home, to: &json)
             }

@@ -36,6 +36,7 @@ extension RouteEntry {
             Parameter.fenced
         )
         .errors(
-            .badJSON, .invalid, .participantNotFound, .messageNotFound, .queueFull, .quotaExceeded, .txnFailed),
+            .badJSON, .invalid, .participantNotFound, .messageNotFound, .queueFull, .quotaExceeded, .txnFailed
+        ),
     ]
 }

@@ -89,7 +89,8 @@ extension HTTPAPI {
             json.endObject()
         }
         if outcome.awaitsMajority {
-            response.setField("Parley-Warning", "no node delivers this until a majority of voters is reachable")
+            response.setField(
+                "Parley-Warning", "no node delivers this until a majority of voters is reachable")
         }
         response.setField("Parley-Request-Id", outcome.id.description)
         return response

@@ -12,7 +12,7 @@ extension HTTPAPI {
             .ack, of: Acknowledgement.self, expected: "auto or none")
         var query: InboxQuery = InboxQuery(
             participant: Self.inbox(try request.name("participant name")), max: 0,
-            channel: try channel(parameters), consumes: word == .auto)
+            channel: try channel(parameters), consumes: word == .auto && request.http.method != .head)
         if route == .streamInbox {
             let end: (most: Int?, wait: Instant.TimeAmount?) = try streamEnd(parameters)
             query.stream = InboxStream(

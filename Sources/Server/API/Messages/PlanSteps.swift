@@ -17,7 +17,8 @@ extension HTTPAPI {
         let name: String = try participantName(request)
         try expectJSON(request.http)
         var fields: StepFields = StepFields()
-        var transaction: Transaction = try TransactionReader.read(request.http.body, limits: settings.limits) {
+        var transaction: Transaction = try TransactionReader.read(request.http.body, limits: settings.limits)
+        {
             try fields.read(&$0)
         }
         guard fields.messages.count <= Self.maxStepMessages else {
@@ -58,7 +59,8 @@ extension HTTPAPI {
             throw Problem.invalid("send.key", "is for POST /messages; give the step an Idempotency-Key")
         }
         guard [nil, .logged, .reliable].contains(specified.delivery) else {
-            throw Problem.invalid("send.delivery", "cannot be weaker than reliable: a step's messages are logged")
+            throw Problem.invalid(
+                "send.delivery", "cannot be weaker than reliable: a step's messages are logged")
         }
         var specified: MessageFields = specified
         (specified.from, specified.delivery) = (name, .logged)

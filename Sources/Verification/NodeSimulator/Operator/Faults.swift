@@ -5,7 +5,7 @@ import Simulator
 /// Injects a fault, and ends it after a while.
 struct Faults {
     private enum Kind: String, CaseIterable {
-        case crash, outage, pause, isolation, brokenLink, slowDisk, fullDisk, fullTenant, rateLimit
+        case crash, outage, pause, isolation, brokenLink, slowDisk, fullDisk, fullTenant, rateLimit, clockStep
     }
 
     private static let maxDuration: Instant.TimeAmount = .seconds(24)
@@ -53,6 +53,12 @@ struct Faults {
             victim.diskCapacity = victim.server?.diskBytes ?? 0
             try await last(duration)
             victim.diskCapacity = capacity
+        case .clockStep:
+            let step: Instant.TimeAmount = .seconds(scheduler.pickForPlan([-3_600, -30, 30]))
+            victim.clockError = victim.clockError + step
+            if scheduler.plan.coinFlip() { try await crash([victim], for: .milliseconds(500), disconnects: false) }
+            try await last(duration)
+            victim.clockError = victim.clockError - step
         case .fullTenant: try await fillTenant()
         case .rateLimit:
             let admin: Client = Client(cluster, token: cluster.adminToken)

@@ -32,7 +32,8 @@ final class BankWorkload: Workload {
             }
             for account in accounts {
                 loop(pausingUpTo: .milliseconds(700)) { [self] client in
-                    try await step(account, taking: try await read(account, with: client), pays: true, with: client)
+                    try await step(
+                        account, taking: try await read(account, with: client), pays: true, with: client)
                 }
             }
             loop(pausingUpTo: .seconds(3)) { [self] in try await audit(with: $0) }
@@ -45,7 +46,9 @@ final class BankWorkload: Workload {
             .json["items"]?.elements ?? []
     }
 
-    private func step(_ account: Account, taking items: [JSONValue] = [], pays: Bool = false, with client: Client)
+    private func step(
+        _ account: Account, taking items: [JSONValue] = [], pays: Bool = false, with client: Client
+    )
         async throws
     {
         for item in items { try receive(item, by: account) }
@@ -67,7 +70,8 @@ final class BankWorkload: Workload {
         try Invariant.inbox.require(response.isSuccess, "\(request) gets \(response)")
         let lamport: Int64 = response.json["lamport"]?.integer ?? 0
         try Invariant.clock.require(
-            lamport > account.lamport, "a step of \(account.name) has the time \(lamport) after \(account.lamport)")
+            lamport > account.lamport,
+            "a step of \(account.name) has the time \(lamport) after \(account.lamport)")
         account.lamport = lamport
     }
 
@@ -76,7 +80,8 @@ final class BankWorkload: Workload {
         account.received[payer, default: 0] += 1
         try Invariant.inbox.require(
             fields.count == 2 && fields[0] == account.received[payer],
-            "\(account.name) gets \(fields) from \(payer) as its payment \(account.received[payer, default: 0])")
+            "\(account.name) gets \(fields) from \(payer) as its payment \(account.received[payer, default: 0])"
+        )
         account.balance += fields[1]
         account.lamport = max(account.lamport, item["lamport"]?.integer ?? .max)
     }

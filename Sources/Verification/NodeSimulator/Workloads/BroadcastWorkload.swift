@@ -107,10 +107,12 @@ final class BroadcastWorkload: Workload {
         let words: [Substring] = (item["body"]?.string ?? "").split(separator: " ")
         let (kind, number): (Substring, Int) = (words.first ?? "", words.last.flatMap { Int($0) } ?? 0)
         let (name, sender): (String, String) = (reader.node.name, item["from"]?.string ?? "")
-        try Invariant.broadcast.require(1...linkCount ~= number, "\(name) delivers \(words), which nobody sent")
+        try Invariant.broadcast.require(
+            1...linkCount ~= number, "\(name) delivers \(words), which nobody sent")
         try Invariant.broadcast.require(reader.delivered.insert(number).inserted, "\(name) repeats \(words)")
         guard kind == "fifo" || kind == "causal", !unordered.contains(number) else { return }
         let last: Int = reader.last.updateValue(number, forKey: "\(kind) \(sender)") ?? 0
-        try Invariant.broadcast.require(last < number, "\(name) delivers \(words) from \(sender) after \(last)")
+        try Invariant.broadcast.require(
+            last < number, "\(name) delivers \(words) from \(sender) after \(last)")
     }
 }

@@ -77,7 +77,9 @@ final class WorkCoverage: SimulationEventListener {
             guard let keyspace = observations.source?.keyspace(of: node) else { return }
             coverage.hit(.taskClaimedAfterStart, if: keyspace.taskCounts[.claimed] > 0)
             coverage.hit(.membersAfterStart, if: !keyspace.groupMembers(of: CoordinationClient.group).isEmpty)
-            let hasMessages = CoordinationClient.inboxes.contains { keyspace.depth(of: .init(inbox: $0, isNode: false)) > 0 }
+            let hasMessages = CoordinationClient.inboxes.contains {
+                keyspace.depth(of: .init(inbox: $0, isNode: false)) > 0
+            }
             coverage.hit(.loggedAfterStart, if: hasMessages)
         default: break
         }

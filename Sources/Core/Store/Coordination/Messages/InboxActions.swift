@@ -46,12 +46,15 @@ package struct TakeMessages: AuthorizedAction {
 
 package struct TakenMessages: ActionResult, FieldCodable {
     package static let code: ActionCode = ActionCode(18, 2)
-    /// Not encoded, because no outcome of this type is stored.
     package var messages: [SequenceMessage] = []
     package var hold: UInt64 = 0
     package init() {}
 
-    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&hold) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&messages)
+        for index in messages.indices { try f.hidden(&messages[index].offset) }
+        try f.hidden(&hold)
+    }
 }
 
 /// Returns taken messages to their inbox, because their client has left.
@@ -144,6 +147,7 @@ package struct ReadPastState: AuthorizedAction {
             throw .coordination(.inbox(InboxRejection(.stateForgotten, name, detail: since.text)))
         }
         _ = state.nextStamp(after: time)
+        result.state?.offset = 0
         return result
     }
 }

@@ -23,7 +23,8 @@ private struct Level5Message: FieldCodable {
     }
 
     var size: UInt64 {
-        UInt64(body.count + envelope.stamp.count + envelope.sender.utf8.count + envelope.channel.utf8.count + 64)
+        UInt64(
+            body.count + envelope.stamp.count + envelope.sender.utf8.count + envelope.channel.utf8.count + 64)
     }
 
     var converted: SequenceMessage {

@@ -47,7 +47,7 @@ package struct RegisterParticipant: ParticipantAction {
         if var participant = state.participant(name),
             let lease = state.renewLease(participant.lease, timeToLive: timeToLive)
         {
-            if moves, participant.home != home {
+            if participant.home != home, moves || state.isFormerMember(participant.home) {
                 participant.home = home
                 state.coordination.abandonLinkMessages(of: name, at: state.lastTime)
                 state.coordination.set(row, participant)
@@ -94,5 +94,12 @@ package struct RemoveParticipant: ParticipantAction {
         state.coordination.detachHold(row, of: participant.lease)
         state.endIfUnused(participant.lease)
         return .removed(name)
+    }
+}
+
+extension Keyspace {
+    /// Only the root group knows the members.
+    fileprivate func isFormerMember(_ name: String) -> Bool {
+        rules.hasInboxes && !memberList.all.isEmpty && !memberList.all.contains { $0.name == name }
     }
 }

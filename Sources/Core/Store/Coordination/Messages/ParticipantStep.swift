@@ -35,7 +35,8 @@ public struct ParticipantStep: Sendable, Equatable {
         }
         var space: InboxSpace = InboxSpace(context)
         if messages.contains(where: { $0.to.contains(participant) }), let inbox = keyspace.inbox(name) {
-            space.release(offsets.values.compactMap { keyspace.message(at: $0, in: inbox.messages) }, in: inbox)
+            space.release(
+                offsets.values.compactMap { keyspace.message(at: $0, in: inbox.messages) }, in: inbox)
         }
         for message in messages {
             for recipient in message.to {

@@ -48,7 +48,8 @@ extension CoordinationClient {
     /// Reads an inbox from a node's state, which may be stale.
     mutating func read(_ keyspace: Keyspace) {
         let name = random.happens(200_000) ? Self.node : inbox()
-        let numbers = keyspace.messages(to: .init(inbox: name, isNode: false), on: nil, limit: 4).map(\.offset)
+        let numbers = keyspace.messages(to: .init(inbox: name, isNode: false), on: nil, limit: 4).map(
+            \.offset)
         guard !numbers.isEmpty else { return }
         work.seen = (name, numbers)
         if random.happens(600_000) { followUp = .take }
