@@ -8,13 +8,27 @@ from ._errors import (
     ClosedError,
     FinalError,
     GapError,
+    InboxGapError,
     LostError,
     OutcomeUnknownError,
     ParleyError,
     UnavailableError,
 )
 from ._holds import Claim, Hold, Lease, Lock
-from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task, TopicMessage
+from ._models import (
+    AddedID,
+    Change,
+    GlobalSnapshot,
+    InboxMessage,
+    Instance,
+    Item,
+    Leader,
+    Message,
+    OutgoingMessage,
+    Schedule,
+    Task,
+    TopicMessage,
+)
 
 __all__ = [
     "APIError",
@@ -26,7 +40,10 @@ __all__ = [
     "ClosedError",
     "FinalError",
     "GapError",
+    "GlobalSnapshot",
     "Hold",
+    "InboxGapError",
+    "InboxMessage",
     "Instance",
     "Item",
     "Leader",
@@ -35,6 +52,7 @@ __all__ = [
     "LostError",
     "Message",
     "OutcomeUnknownError",
+    "OutgoingMessage",
     "ParleyError",
     "Schedule",
     "Task",

@@ -6,9 +6,9 @@ import socket
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
-from typing import Literal, Self
+from typing import Any, Literal, Self
 
-from . import _services, _settings, _sigterm, _topics, _watch, txn
+from . import _participants, _services, _settings, _sigterm, _topics, _watch, txn
 from ._encoding import (
     JSONObject,
     duration,
@@ -21,7 +21,20 @@ from ._encoding import (
 from ._errors import APIError
 from ._holds import Lease, Lock
 from ._locks import hold_lease, hold_lock
-from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task, TopicMessage
+from ._models import (
+    AddedID,
+    Change,
+    GlobalSnapshot,
+    InboxMessage,
+    Instance,
+    Item,
+    Leader,
+    Message,
+    OutgoingMessage,
+    Schedule,
+    Task,
+    TopicMessage,
+)
 from ._settings import FilePath
 from ._tls import TLSSource
 from ._tokens import TokenSource
@@ -56,6 +69,7 @@ class AsyncClient:
             TLSSource(ca, cert, key),
         )
         self._cancels_on_loss = True
+        self._participants = _participants.Participants(self._transport)
 
     async def __aenter__(self) -> Self:
         return self
@@ -290,9 +304,14 @@ class AsyncClient:
                 return Message._parse(queue, item)
         return None
 
-    async def ack(self, message: Message | TopicMessage, *, fence: Lock | None = None) -> None:
-        """Removes a message from its queue, or acknowledges a topic's message and all earlier ones."""
+    async def ack(self, message: Message | TopicMessage | InboxMessage, *, fence: Lock | None = None) -> None:
+        """Removes a message from its queue or inbox, or acknowledges a topic's messages up to this one."""
         query: Query
+        if isinstance(message, InboxMessage):
+            path = f"/inbox/{segment(message.to)}/ack"
+            request = Request("POST", path, {"id": message.id}, is_idempotent=True)
+            await self._participants.call(message.to, lambda: self._send_fenced(request, fence))
+            return
         if isinstance(message, TopicMessage):
             path = _topics.subscriber_path(message.topic, message.subscriber)
             query = {"offset": message.offset, "generation": message._generation}
@@ -360,6 +379,136 @@ class AsyncClient:
         """Replies to a request without acknowledging it. Returns False if it already had a reply."""
         path, query = f"/topics/{segment(message.topic)}/reply", {"offset": message.offset}
         return "duplicate" not in await self._write("POST", path, query, to_bytes(body), fence=fence)
+
+    # Participants
+
+    def participant(self, name: str, *, ttl: float = 15) -> AbstractAsyncContextManager[None]:
+        """Keeps a participant registered during a block. It expires `ttl` later.
+
+        Its inbox and state outlast the expiry. Failures are logged, and do not interrupt the block.
+        """
+        return self._participants.registered(name, ttl)
+
+    async def participants(self) -> list[str]:
+        """Returns the names of the registered participants, sorted."""
+        return [fields["participant"] async for fields in self._transport.pages("/participants", {})]
+
+    async def remove_participant(self, name: str) -> None:
+        """Deletes a participant with its inbox and state."""
+        await self._write("DELETE", _participants.path(name), {})
+
+    async def send_message(
+        self,
+        to: str,
+        body: str | bytes,
+        *,
+        sender: str | None = None,
+        channel: str | None = None,
+        ttl: float | None = None,
+        traceparent: str | None = None,
+    ) -> str:
+        """Adds a message to a participant's inbox, and returns its ID. `sender` defaults to a node's name."""
+        query = {"delivery": "logged", "from": sender, "channel": channel, "ttl": duration(ttl)}
+        request = Request("POST", f"/messages/{segment(to)}", query, to_bytes(body), traceparent=traceparent)
+        return str((await self._transport.send(request)).json["id"])
+
+    async def send_messages(
+        self,
+        messages: Sequence[OutgoingMessage],
+        *,
+        sender: str | None = None,
+        traceparent: str | None = None,
+    ) -> list[str]:
+        """Sends all of up to 1,000 messages or none, and returns their IDs."""
+        if not messages:
+            return []
+        query, body = {"delivery": "logged", "from": sender}, to_json([each._fields for each in messages])
+        request = Request("POST", "/messages", query, body, traceparent=traceparent)
+        return [item["id"] for item in (await self._transport.send(request)).json["items"]]
+
+    async def broadcast(
+        self,
+        body: str | bytes,
+        *,
+        sender: str | None = None,
+        channel: str | None = None,
+    ) -> str:
+        """Adds a message to the inbox of every node, in the same order everywhere, and returns its ID."""
+        query = {"abstraction": "atomic", "from": sender, "channel": channel}
+        return str((await self._write("POST", "/broadcast", query, to_bytes(body)))["id"])
+
+    async def read_inbox(
+        self,
+        name: str,
+        *,
+        wait: float = 0,
+        limit: int = 10,
+        channel: str | None = None,
+        include_gaps: bool = False,
+    ) -> list[InboxMessage]:
+        """Returns the oldest messages, without acknowledging them. The list is empty if `wait` passes first.
+
+        It ends before a gap, and a gap at its start raises `InboxGapError`, unless `include_gaps` is set.
+        """
+        return await self._participants.read(name, channel, limit, wait, include_gaps)
+
+    def inbox(
+        self,
+        name: str,
+        *,
+        channel: str | None = None,
+        include_gaps: bool = False,
+        max_outage: float | None = None,
+    ) -> AsyncGenerator[InboxMessage, None]:
+        """Yields each message of an inbox once. Only `ack` and `step` remove it.
+
+        The iteration waits while 1,000 messages are unacknowledged, and reconnects for `max_outage`, or
+        indefinitely. If messages were lost, it raises `InboxGapError`, or with `include_gaps` yields a
+        message whose `is_gap` is true.
+        """
+        return _topics.messages(self._participants.batches(name, channel, include_gaps, max_outage))
+
+    async def state(self, name: str) -> Any:
+        """Returns a participant's state, or None if it has none."""
+        request = Request("GET", f"{_participants.path(name)}/state")
+        return (await self._participants.call(name, lambda: self._transport.send(request))).json["state"]
+
+    async def set_state(self, name: str, state: object) -> None:
+        """Replaces a participant's state with a JSON value."""
+        path, body = f"{_participants.path(name)}/state", to_json(state)
+        await self._participants.call(name, lambda: self._write("PUT", path, {}, body))
+
+    async def step(
+        self,
+        name: str,
+        *,
+        take: Sequence[InboxMessage] = (),
+        state: object = ...,
+        send: Sequence[OutgoingMessage] = (),
+        when: Sequence[txn.Guard] = (),
+        then: Sequence[txn.Operation] = (),
+    ) -> txn.StepOutcome:
+        """Atomically acknowledges `take`, replaces the state if one is given, sends, and applies `then`.
+
+        Nothing changes if a message is no longer in the inbox (`message_not_found`) or a guard does not
+        hold (`txn_failed`).
+        """
+        lists = {
+            "take": [message.id for message in take],
+            "send": [message._fields for message in send],
+            "if": [guard.fields for guard in when],
+            "then": [{operation.name: operation.fields} for operation in then],
+        }
+        members: JSONObject = {member: items for member, items in lists.items() if items}
+        body = to_json(members if state is ... else members | {"state": state})
+        path = f"{_participants.path(name)}/step"
+        fields = await self._participants.call(name, lambda: self._write("POST", path, {}, body))
+        return txn.StepOutcome._parse(fields)
+
+    async def global_snapshot(self) -> GlobalSnapshot:
+        """Reads all participants' states and unacknowledged messages at one point in time."""
+        response = await self._transport.send(Request("POST", "/state/snapshot", is_idempotent=True))
+        return GlobalSnapshot._parse(response.json)
 
     # Tasks
 

@@ -12,7 +12,7 @@ from ._async_client import AsyncClient
 from ._errors import ClosedError
 from ._holds import Claim
 from ._loop import LoopThread
-from ._models import TopicMessage
+from ._models import InboxMessage, TopicMessage
 from ._settings import FilePath
 from ._threads import HandlerThreads
 from ._worker import DEFAULT_GRACE, HANDLER_GRACE
@@ -122,6 +122,17 @@ class Client:
     request = _call(AsyncClient.request)
     reply = _call(AsyncClient.reply)
     unsubscribe = _call(AsyncClient.unsubscribe)
+    participant = _context(AsyncClient.participant)
+    participants = _call(AsyncClient.participants)
+    remove_participant = _call(AsyncClient.remove_participant)
+    send_message = _call(AsyncClient.send_message)
+    send_messages = _call(AsyncClient.send_messages)
+    broadcast = _call(AsyncClient.broadcast)
+    read_inbox = _call(AsyncClient.read_inbox)
+    state = _call(AsyncClient.state)
+    set_state = _call(AsyncClient.set_state)
+    step = _call(AsyncClient.step)
+    global_snapshot = _call(AsyncClient.global_snapshot)
     add_task = _call(AsyncClient.add_task)
     task = _call(AsyncClient.task)
     cancel_task = _call(AsyncClient.cancel_task)
@@ -152,6 +163,18 @@ class Client:
         )
 
     subscribe.__doc__ = AsyncClient.subscribe.__doc__
+
+    def inbox(
+        self,
+        name: str,
+        *,
+        channel: str | None = None,
+        include_gaps: bool = False,
+        max_outage: float | None = None,
+    ) -> Generator[InboxMessage, None, None]:
+        return self._loop.flatten(self._client._participants.batches(name, channel, include_gaps, max_outage))
+
+    inbox.__doc__ = AsyncClient.inbox.__doc__
 
     def work(
         self,

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from ._models import InboxMessage
+
 
 class ParleyError(Exception):
     """The base class of the library's errors."""
@@ -48,6 +50,17 @@ class GapError(ParleyError):
 
     def __str__(self) -> str:
         return f"the topic {self.topic!r} has removed unread messages up to the offset {self.offset}"
+
+
+class InboxGapError(ParleyError):
+    """An inbox has lost messages. Acknowledge `gap` to read the later ones."""
+
+    def __init__(self, gap: InboxMessage) -> None:
+        super().__init__(gap)
+        self.gap = gap
+
+    def __str__(self) -> str:
+        return f"the inbox of {self.gap.to!r} has lost messages: {self.gap.reason}"
 
 
 class ClosedError(ParleyError):

@@ -1,11 +1,11 @@
-"""The results of reads."""
+"""The results of reads, and outgoing messages."""
 
 import json
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal, Self
 
-from ._encoding import JSONObject, bytes_field, text_field
+from ._encoding import JSONObject, bytes_field, milliseconds, text_field, to_base64, without_none
 
 
 class AddedID(str):
@@ -147,6 +147,69 @@ class TopicMessage:
             after,
             generation,
         )
+
+
+@dataclass(frozen=True, slots=True)
+class OutgoingMessage:
+    """A message for a participant's inbox. Without `ttl`, it stays there until it is acknowledged."""
+
+    to: str
+    body: str | bytes
+    channel: str | None = None
+    ttl: float | None = None
+
+    @property
+    def _fields(self) -> JSONObject:
+        return without_none(
+            to=self.to, body_b64=to_base64(self.body), channel=self.channel, ttl_ms=milliseconds(self.ttl)
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class InboxMessage:
+    """A message in the inbox of `to`. If `is_gap`, it replaces lost messages, and has no sender or body."""
+
+    to: str
+    id: str
+    sender: str | None
+    channel: str | None
+    body: bytes
+    time: datetime | None
+    traceparent: str | None
+    is_gap: bool
+    # For a gap: its cause, and the number of lost messages if that is known.
+    reason: str | None
+    missed: int | None
+
+    @classmethod
+    def _parse(cls, to: str, fields: JSONObject) -> Self:
+        return cls(
+            to,
+            fields["id"],
+            fields.get("from"),
+            fields.get("channel"),
+            bytes_field(fields, "body"),
+            datetime.fromisoformat(fields["time"]) if "time" in fields else None,
+            fields.get("traceparent"),
+            fields.get("gap", False),
+            fields.get("reason"),
+            fields.get("missed"),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class GlobalSnapshot:
+    """The participants' states by name, and their unacknowledged messages, at one point in time."""
+
+    states: dict[str, Any]
+    messages: list[InboxMessage]
+    complete: bool
+
+    @classmethod
+    def _parse(cls, fields: JSONObject) -> Self:
+        states = {name: each["state"] for name, each in fields["states"].items()}
+        items = (item for channel in fields["channels"].values() for item in channel)
+        return cls(states, [InboxMessage._parse(item["to"], item) for item in items], fields["complete"])
 
 
 @dataclass(frozen=True, slots=True)

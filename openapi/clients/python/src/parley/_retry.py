@@ -28,6 +28,8 @@ def rejection(response: httpx.Response) -> APIError:
 def is_transient(failure: Failure) -> bool:
     if not isinstance(failure, APIError):
         return True
+    if failure.status == 307 and "Parley-Node" in failure.headers:
+        return True  # Another node has this inbox. Only the configured endpoints get the credentials.
     is_replay = "Idempotent-Replayed" in failure.headers
     if (is_replay and not _needs_new_key(failure)) or failure.problem.get("outcome") == "expired":
         return False  # This idempotency key will always get the same response.

@@ -3,9 +3,10 @@
 import asyncio
 import logging
 import time
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
+from functools import partial
 
 from ._encoding import JSONObject, segment
 from ._errors import APIError, ClosedError, ParleyError
@@ -50,7 +51,7 @@ async def follow(
 @asynccontextmanager
 async def registered(transport: Transport, path: str, body: bytes, ttl: float) -> AsyncGenerator[None, None]:
     await transport.send(Request("PUT", path, body=body))
-    heartbeats = asyncio.create_task(_send_heartbeats(transport, path, body, ttl))
+    heartbeats = asyncio.create_task(send_heartbeats(path, ttl, partial(_heartbeat, transport, path, body)))
 
     async def deregister() -> None:
         with suppress(ParleyError):  # The instance then expires.
@@ -63,7 +64,8 @@ async def registered(transport: Transport, path: str, body: bytes, ttl: float) -
         await transport.shield(deregister())
 
 
-async def _send_heartbeats(transport: Transport, path: str, body: bytes, ttl: float) -> None:
+async def send_heartbeats(path: str, ttl: float, heartbeat: Callable[[float], Awaitable[object]]) -> None:
+    """Calls `heartbeat` with a timeout, several times in each TTL, and logs its failures."""
     interval = min(ttl / 3, _MAX_HEARTBEAT_INTERVAL)
     timeout = min(max(ttl - interval, 1), _MAX_HEARTBEAT_TIMEOUT)
     sent_at = time.monotonic()
@@ -71,7 +73,7 @@ async def _send_heartbeats(transport: Transport, path: str, body: bytes, ttl: fl
         await asyncio.sleep(sent_at + interval - time.monotonic())
         sent_at = time.monotonic()
         try:
-            await _heartbeat(transport, path, body, timeout)
+            await heartbeat(timeout)
         except ClosedError:
             return
         except ParleyError as error:

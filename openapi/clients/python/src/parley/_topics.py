@@ -5,12 +5,14 @@ import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
 from dataclasses import replace
+from typing import TypeVar
 
 from ._encoding import bytes_field, segment
 from ._errors import GapError, OutcomeUnknownError
 from ._models import TopicMessage
 from ._transport import POLL_SECONDS, Request, Response, Transport
 
+T = TypeVar("T")
 _BATCH_SIZE = 1000
 _MAX_REPLY_WAIT = 600
 # A node that is stopping or has too many waiters responds at once.
@@ -49,7 +51,7 @@ async def batches(
         yield batch
 
 
-async def messages(source: AsyncGenerator[list[TopicMessage], None]) -> AsyncGenerator[TopicMessage, None]:
+async def messages(source: AsyncGenerator[list[T], None]) -> AsyncGenerator[T, None]:
     async with aclosing(source):
         async for batch in source:
             for message in batch:

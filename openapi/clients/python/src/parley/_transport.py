@@ -48,13 +48,15 @@ class Request:
     wait: float = 0
     # Renewals are safe to repeat, and have no key, so that they do not fill the cluster's response cache.
     is_renewal: bool = False
+    # Another request that is safe to repeat without a key.
+    is_idempotent: bool = False
     traceparent: str | None = None
     prefer: str | None = None
     id: str = field(default_factory=lambda: uuid.uuid4().hex)
 
     @property
     def idempotency_key(self) -> str | None:
-        return None if self.method == "GET" or self.is_renewal else self.id
+        return None if self.method == "GET" or self.is_renewal or self.is_idempotent else self.id
 
     def target(self, timeout: float) -> str:
         query = {**self.query, "wait": duration(self.wait or None), "timeout": duration(max(timeout, 0.001))}

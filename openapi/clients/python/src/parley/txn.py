@@ -1,4 +1,4 @@
-"""Guards and operations for `transaction`."""
+"""Guards and operations for `transaction` and `step`."""
 
 from dataclasses import dataclass
 from typing import Any, Literal, Self
@@ -34,8 +34,25 @@ class Outcome:
 
     @classmethod
     def _parse(cls, fields: JSONObject) -> Self:
-        results = [_result(name, result) for entry in fields["results"] for name, result in entry.items()]
-        return cls(fields["succeeded"], fields["revision"], results)
+        return cls(fields["succeeded"], fields["revision"], _results(fields["results"]))
+
+
+@dataclass(frozen=True)
+class StepOutcome:
+    """The IDs of the messages that a step has sent, and one result for each of its operations."""
+
+    sent: list[str]
+    revision: int
+    results: list[Item | int | str | None]
+
+    @classmethod
+    def _parse(cls, fields: JSONObject) -> Self:
+        sent = [message["id"] for message in fields["sent"]]
+        return cls(sent, fields["revision"], _results(fields.get("results", [])))
+
+
+def _results(entries: list[JSONObject]) -> list[Item | int | str | None]:
+    return [_result(name, result) for entry in entries for name, result in entry.items()]
 
 
 def _result(name: str, result: Any) -> Item | int | str | None:
