@@ -20,6 +20,17 @@ extension AsyncParley {
         }
     }
 
+    /// An inbox has lost messages.
+    public struct InboxGapError: Error, CustomStringConvertible {
+        /// The item that replaces them. Acknowledge it to read the later messages.
+        public let gap: InboxMessage
+
+        /// Names the participant and the cause.
+        public var description: String {
+            "the inbox of '\(gap.recipient)' has lost messages: \(gap.reason ?? "")"
+        }
+    }
+
     /// A setting or an argument is invalid. Nothing was sent.
     public struct UsageError: Error, CustomStringConvertible {
         /// Names the setting or argument, and the cause.

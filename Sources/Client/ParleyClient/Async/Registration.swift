@@ -19,7 +19,7 @@ extension AsyncParley {
         let requests = RegistrationRequests(instance, checks: [check])
         try await sender.send(requests.register)
         let heartbeats = Task(executorPreference: TransferThread.shared) {
-            try? await sendHeartbeats(requests, ttl: ttl.span)
+            try? await sendHeartbeats(ttl: ttl.span) { try await heartbeat(requests, timeout: $0) }
             // A new task is not cancelled. If the request fails, the instance expires.
             _ = await Task { try await sender.send(requests.deregister) }.result
         }
@@ -30,7 +30,10 @@ extension AsyncParley {
         return try result.get()
     }
 
-    private func sendHeartbeats(_ requests: RegistrationRequests, ttl: Instant.TimeAmount) async throws {
+    /// Calls `heartbeat` with a timeout, several times in each TTL, and reports its failures.
+    func sendHeartbeats(ttl: Instant.TimeAmount, _ heartbeat: (Duration) async throws -> ParleyResponse)
+        async throws
+    {
         let interval: Duration = RegistrationRequests.heartbeatInterval(ttl: ttl).duration
         let timeout: Duration = RegistrationRequests.heartbeatTimeout(ttl: ttl).duration
         var (next, isFailing) = (ContinuousClock.now + interval, false)
@@ -38,7 +41,7 @@ extension AsyncParley {
             try await TransferThread.shared.sleep(until: next)
             next = .now + interval
             do {
-                let response = try await heartbeat(requests, timeout: timeout)
+                let response = try await heartbeat(timeout)
                 if isFailing { await sender.report(.restored(response.endpoint.url)) }
                 isFailing = false
             } catch let error as ClientError {

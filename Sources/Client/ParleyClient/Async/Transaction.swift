@@ -1,9 +1,9 @@
 import JSON
 
 extension AsyncParley {
-    /// A condition of a transaction.
+    /// A condition of a transaction or a step.
     public struct Guard: Sendable {
-        fileprivate let json: [UInt8]
+        let json: [UInt8]
 
         private init(_ key: String, _ condition: (inout JSONWriter) -> Void) {
             json = jsonObject {
@@ -29,9 +29,9 @@ extension AsyncParley {
         public static func absent(_ key: String) -> Guard { Guard(key) { $0.field("absent", true) } }
     }
 
-    /// An operation of a transaction.
+    /// An operation of a transaction or a step.
     public struct Operation: Sendable {
-        fileprivate let json: [UInt8]
+        let json: [UInt8]
         fileprivate let isWrite: Bool
 
         private init(_ name: String, _ members: (inout JSONWriter) -> Void) {
@@ -115,6 +115,14 @@ extension AsyncParley {
         public let reads: [Entry?]
         /// The offset of each ``Operation/publish(_:to:)`` that ran, in order.
         public let offsets: [UInt64]
+
+        init(_ fields: Fields, succeeded: Bool) throws {
+            let results: [Fields] = fields.objects("results")
+            (self.succeeded, revision) = (succeeded, try fields.number("revision"))
+            reads = try results.filter { $0.json["get"] != nil }
+                .map { try $0.object("get").map { try Entry($0) } }
+            offsets = try results.compactMap { try $0.object("publish")?.number("offset") }
+        }
     }
 
     /// Atomically applies `then` if all guards hold, and otherwise `else`.
@@ -127,19 +135,13 @@ extension AsyncParley {
         var request = ParleyRequest("POST", "/txn") { json in
             for (name, elements) in lists {
                 json.name(name)
-                json.beginArray()
-                for element in elements { json.raw(element) }
-                json.endArray()
+                json.rawArray(elements)
             }
         }
         // A read-only transaction takes neither an idempotency key nor fencing tokens.
         request.isIdempotent = !(operations + alternatives).contains(where: \.isWrite)
         let fields = try await sender.send(request.isIdempotent ? request : fenced(request)).object()
-        let reads = fields.objects("results").filter { $0.json["get"] != nil }
         return try TransactionResult(
-            succeeded: fields.require(fields.json["succeeded"]?.bool, "succeeded"),
-            revision: fields.number("revision"),
-            reads: reads.map { try $0.object("get").map { try Entry($0) } },
-            offsets: fields.objects("results").compactMap { try $0.object("publish")?.number("offset") })
+            fields, succeeded: fields.require(fields.json["succeeded"]?.bool, "succeeded"))
     }
 }

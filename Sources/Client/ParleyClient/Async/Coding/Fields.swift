@@ -64,6 +64,15 @@ package func jsonObject(_ members: (inout JSONWriter) -> Void) -> [UInt8] {
     return writer.take()
 }
 
+extension JSONWriter {
+    /// Writes an array of elements that are already JSON.
+    mutating func rawArray(_ elements: [[UInt8]]) {
+        beginArray()
+        for element in elements { raw(element) }
+        endArray()
+    }
+}
+
 extension Duration {
     /// The duration as the value of a query parameter.
     var parameter: String { "\(span.milliseconds)ms" }

@@ -37,6 +37,10 @@ struct AttemptHistory {
         case .failed(let reason, let mayHaveArrived):
             recordFailure(reason, at: endpoint, mayBeApplied: mayHaveArrived, requestID: nil)
             return nil
+        case .answered(let response) where response.status == 307 && response.header("parley-node") != nil:
+            // Only the configured endpoints get the credentials, so the redirect is not followed.
+            recordFailure("another node has this inbox", at: endpoint, mayBeApplied: false, requestID: nil)
+            return nil
         case .answered(let response) where response.status < 400:
             endpoint.tokenSource?.markAccepted()
             return response
