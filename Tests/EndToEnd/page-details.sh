@@ -161,6 +161,22 @@ send PUT '/participants/ann?ttl=1h'
 send PUT /participants/ann/state --json "$payload"
 view messages
 sees "a participant's state is unchanged" 'text("main").includes("12345678901234567890")'
+send POST '/messages/ann?ttl=1ms' -d expired
+within 10 holds /inbox/ann 'any(.items[]; .gap)'
+press Send ann
+fill '[name=body]' '<i>é'
+submit
+page until 'text("dialog").includes("Sent as")'
+dismiss
+press Inbox ann
+submit
+sees "an inbox shows its gap and the sent message" 'text("dialog .badge") === "gap" && text("dialog").includes("<i>é")'
+dismiss
+same "and keeps both" 2 "$(field /inbox/ann '.items | length')"
+press Delete ann
+fill '[name=confirm]' ann
+confirm
+same "a participant is deleted" 0 "$(field /participants '.items | length')"
 send POST /queues/reports --data-binary "@$WORK/result"
 view queues
 press reports

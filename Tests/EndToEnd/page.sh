@@ -174,6 +174,8 @@ make -X PUT "$P/ns/shop/kv/cart" --data-binary "$evil"
 for name in a b c d; do make -X PUT "$P/ns/orders/kv/$name/total" -d 1; done
 make "$P/ns/orders/queues/invoices" -d 1
 make "$P/ns/orders/topics/shipments" -d parcel
+make -X PUT "$P/ns/shop/participants/till?ttl=1h"
+make "$P/ns/shop/messages/till" -d receipt
 page go "$P/ui/?ns=default#placement"
 sees "the grid has a column for each shard, and marks the replicas" 'text(".placement .group a") === "orders.0\norders.1\nshop" && all("td.voting").length === 7 && document.querySelector("[title=\"shop on n2: voting\"]")'
 sees "it sends no request into a namespace" '!performance.getEntriesByType("resource").some(({ name }) => /\/ns\/[^/?]+\//.test(name))'
@@ -183,6 +185,9 @@ choose namespace shop
 sees "the selector switches to a namespace's keys" 'location.search === "?ns=shop" && text(".tree") === "cart"'
 page do 'location.hash = "#keys/cart"'
 sees "whose values stay text" 'text("#value").includes("<script>") && !document.querySelector("main img, main script")'
+page do 'location.hash = "#messages"'
+sees "a namespace has its own participants and messages" 'text("#list-participants-part tbody th") === "till" && text("#on-the-way-part").includes("receipt") && !document.querySelector("#links-part")'
+page do 'location.hash = "#keys"'
 choose namespace orders
 sees "the keys of all shards are merged" 'text(".tree") === "a/b/c/d/" && text(".cross-shard").includes("no common revision")'
 make -X PUT "$P/ns/orders/kv/e/total" -d 1

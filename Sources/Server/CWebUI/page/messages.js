@@ -1,15 +1,69 @@
-// Who can be written to, what is on its way to them, and the news.
+// Participants, their inboxes and states, and the default namespace's links and events.
 
-import { ask, look, path, send, session, sourceOf } from "./api.js";
+import { ask, look, may, path, remove, route, send, session, sourceOf } from "./api.js";
+import { actionButton, field } from "./dialog.js";
 import { h } from "./html.js";
 import { rawMembers } from "./json.js";
 import { List, viewOf } from "./lists.js";
-import { nodeURL } from "./scope.js";
+import { nodeURL, selected } from "./scope.js";
 import { smallTable } from "./table.js";
 import { excerpt } from "./values.js";
+import { badge } from "./widgets.js";
 import { count, moment, span } from "./words.js";
 
 const shown = 50;
+
+/**
+ * The body of a message, or the cause of a gap.
+ * @param {{gap?: boolean, reason?: string, missed?: number}} item
+ */
+const content = (item) =>
+    item.gap
+        ? [badge("gap", "bad"), " ", item.reason, item.missed > 0 && ` (${count(item.missed)} missed)`]
+        : excerpt(item, "body");
+
+/** Reading renews the lease, so the page does not poll inboxes. @param {string} name */
+const inboxButton = (name) =>
+    actionButton("Inbox", {
+        title: `Inbox of ${name}`,
+        text: "Reading acknowledges nothing, but renews the participant's lease.",
+        submitLabel: "Read",
+        async run() {
+            const { items, depth } = await ask(path(route("inbox", name), { max: shown }));
+            const cells = (item) => [item.from ?? "", item.channel ?? "", content(item), moment(item.time)];
+            return h(
+                "div.scroll",
+                smallTable(["From", "Channel", "Body", "Time"], items, cells, "No messages."),
+                depth > items.length && h("p.hint", `and ${count(depth - items.length)} more`),
+            );
+        },
+    });
+
+/** @param {string} name */
+const sendButton = (name) =>
+    actionButton("Send", {
+        title: `Send to ${name}`,
+        text: "The message is replicated, and stays in the inbox until it is acknowledged.",
+        fields: [
+            field("Channel", "channel", { placeholder: "default" }),
+            h("label", "Message", h("textarea", { name: "body", rows: 6, spellcheck: "false" })),
+        ],
+        async run({ channel, body }) {
+            const target = path(route("messages", name), { delivery: "logged", channel });
+            const { id } = await ask(target, { method: "POST", body });
+            return h("p", `Sent as ${id}.`);
+        },
+    });
+
+/** @param {string} name */
+const deleteButton = (name) =>
+    actionButton("Delete", {
+        title: `Delete participant ${name}?`,
+        text: "Its inbox and state are deleted.",
+        isDestructive: true,
+        confirmName: name,
+        run: () => remove("participants", name),
+    });
 
 const participants = new List({
     kind: "participants",
@@ -18,8 +72,20 @@ const participants = new List({
     hint: 'curl -X PUT "$P/participants/a?ttl=60s"',
     columns: [
         ["Participant", (participant) => participant.participant],
-        ["Home node", (participant) => participant.home],
         ["Since", (participant) => moment(participant.registered_at)],
+    ],
+    async checkPermissions(items) {
+        for (const item of items) {
+            const resource = `participants:${item.participant}`;
+            item.maySend = await may("write", resource);
+            item.mayAcquire = await may("acquire", resource);
+            item.mayChange = item.maySend || item.mayAcquire;
+        }
+    },
+    actions: ({ participant, maySend, mayAcquire }) => [
+        mayAcquire && inboxButton(participant),
+        maySend && sendButton(participant),
+        mayAcquire && deleteButton(participant),
     ],
 });
 
@@ -65,7 +131,7 @@ const part = (name, needs, title, load, body) => {
 
 let cut = null;
 
-/// A snapshot asks every node, so it is taken when somebody wants one, and not by and by.
+/// A snapshot has every unacknowledged message, so it is taken only on request.
 const onTheWay = part(
     "on-the-way",
     "participants",
@@ -78,7 +144,7 @@ const onTheWay = part(
         return [
             h(
                 "p",
-                "A consistent snapshot of all states and in-flight messages. ",
+                "A consistent snapshot of all states and unacknowledged messages. ",
                 h(
                     "button",
                     {
@@ -89,25 +155,25 @@ const onTheWay = part(
                     },
                     "Refresh",
                 ),
-                !snapshot.complete && ` No response from: ${snapshot.missing.join(", ")}.`,
+                !snapshot.complete && ` It lacks: ${snapshot.missing.map(({ name }) => name).join(", ")}.`,
             ),
             smallTable(
                 ["Message", "From", "To", "Body", ""],
                 messages.slice(0, shown),
                 (message) => [
                     message.id,
-                    message.from,
+                    message.from ?? "",
                     message.to,
-                    excerpt(message, "body"),
+                    content(message),
                     message.in_inbox ? "in inbox" : "in flight",
                 ],
                 "No messages are in flight.",
             ),
             messages.length > shown && h("p.hint", `and ${count(messages.length - shown)} more`),
             smallTable(
-                ["Participant", "Home node", "State"],
+                ["Participant", "State"],
                 states.slice(0, shown),
-                ([name, { home }]) => [name, home, h("code", excerpt(rawMembers(raw[name]), "state"))],
+                ([name]) => [name, h("code", excerpt(rawMembers(raw[name]), "state"))],
                 "No participant has a state.",
             ),
         ];
@@ -167,4 +233,6 @@ const events = part(
               ]),
 );
 
-export default viewOf("Messages", [participants, onTheWay, links, events]);
+export default viewOf("Messages", [participants, onTheWay, ...(selected ? [] : [links, events])], {
+    isNamespaced: true,
+});

@@ -26,6 +26,9 @@ const namespaced = new Set([
     "barriers",
     "queues",
     "topics",
+    "participants",
+    "messages",
+    "inbox",
     "tasks",
     "workers",
     "schedules",
@@ -35,7 +38,8 @@ const namespaced = new Set([
 ]);
 
 /// Whether a path ("/kv/a") or a permission's resource ("kv:a") belongs to a selected namespace.
-export const isInNamespace = (name) => selected !== null && namespaced.has(name.match(/\w+/)?.[0]);
+export const isInNamespace = (name) =>
+    selected !== null && (namespaced.has(name.match(/\w+/)?.[0]) || name === "/state/snapshot");
 
 /// The node's base URL, including the path of a reverse proxy.
 export const nodeURL = new URL("..", location.href).href.slice(0, -1);
