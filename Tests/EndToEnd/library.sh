@@ -15,7 +15,7 @@ import PackageDescription
 let package = Package(
     name: "app",
     dependencies: [.package(url: "file://$WORK/parley", from: "99.0.0")],
-    targets: ["app", "start", "blocking", "leader", "config", "worker", "billing", "calls", "driver"].map {
+    targets: ["app", "start", "blocking", "leader", "config", "worker", "billing", "account", "calls", "driver"].map {
         .executableTarget(name: \$0, dependencies: [.product(name: "ParleyClient", package: "parley")])
     })
 EOF
@@ -27,7 +27,7 @@ var client = ClusterClient(endpoints: endpoints, timeout: .seconds(5), transport
 _ = try client.sendChecked(ParleyRequest("PUT", "/kv/greeting", body: Array("hello".utf8)))
 print(try client.leader().name, String(decoding: try client.sendChecked(ParleyRequest("GET", "/kv/greeting")).body, as: UTF8.self))
 EOF
-for name in start blocking leader config worker billing; do
+for name in start blocking leader config worker billing account; do
     main=$WORK/app/Sources/$name/main.swift
     mkdir "$(dirname "$main")"
     sed -n "/^<!-- example: $name -->/,/^\`\`\`\$/p" "$root/Sources/Manual/Swift.md" | sed '1,2d;$d' >"$main"
@@ -51,6 +51,12 @@ PID[billing]=$!
 for amount in 12 30; do get -o /dev/null "$(url 1)/topics/orders" -d "$amount"; done
 has_revenue() { [ "$(curl -s "$(url 1)/kv/revenue")" = 42 ]; }
 check "the subscriber example adds up the orders" within 30 has_revenue
+PARLEY_ENDPOINTS=$(endpoints) "$bin/account" &
+PID[account]=$!
+within 30 get -o /dev/null "$(url 1)/participants/account"
+for amount in 12 30; do get -o /dev/null "$(url 1)/messages/account" -d "$amount"; done
+has_balance() { [ "$(curl -s "$(url 1)/participants/account/state" | jq .state)" = 42 ]; }
+check "the participant example adds up the deposits" within 30 has_balance
 
 # The scenarios start their own nodes on the same ports.
 end_all

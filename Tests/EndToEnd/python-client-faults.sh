@@ -20,6 +20,12 @@ PID[billing]=$!
 for amount in 12 30; do get -o /dev/null "$(url 1)/topics/orders" -d "$amount"; done
 has_revenue() { [ "$(curl -s "$(url 1)/kv/revenue")" = 42 ]; }
 check "the subscriber example adds up the orders" within 30 has_revenue
+PARLEY_ENDPOINTS=$(endpoints) wheel/bin/python account.py &
+PID[account]=$!
+within 30 get -o /dev/null "$(url 1)/participants/account"
+for amount in 12 30; do get -o /dev/null "$(url 1)/messages/account" -d "$amount"; done
+has_balance() { [ "$(curl -s "$(url 1)/participants/account/state" | jq .state)" = 42 ]; }
+check "the participant example adds up the deposits" within 30 has_balance
 end_all
 
 for origin in wheel git; do

@@ -18,7 +18,7 @@ Fault = Literal["drop", "throttle", "cut", "mask"]
 class Proxy(ThreadingHTTPServer):
     """Forwards to the first node, and applies one of `faults` to each request until none is left."""
 
-    def __init__(self, cluster: Cluster, faults: list[Fault], blocked: str | None = None) -> None:
+    def __init__(self, cluster: Cluster, faults: list[Fault | None], blocked: str | None = None) -> None:
         super().__init__(("127.0.0.1", PORT + 5), _Handler)
         self.cluster = cluster
         self.url = f"{'https' if cluster.ca else 'http'}://127.0.0.1:{PORT + 5}/parley"

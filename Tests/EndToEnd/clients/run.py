@@ -15,7 +15,18 @@ from harness import SCENARIOS, Context, Scenario
 from nodes import NODES, Cluster
 
 PROGRAMS = ("driver", "leader", "config", "worker")
-MODULES = ("requests", "watches", "topics", "locks", "stopping", "tasks", "services", "credentials", "examples")
+MODULES = (
+    "requests",
+    "watches",
+    "topics",
+    "participants",
+    "locks",
+    "stopping",
+    "tasks",
+    "services",
+    "credentials",
+    "examples",
+)
 
 
 def passes(scenario: Scenario, cluster: Cluster, commands: dict[str, str], without: frozenset[str]) -> bool:

@@ -179,6 +179,64 @@ func checkRequests(_ parley: AsyncParley) async throws {
     same("UsageError", await failure { _ = try await parley.request("", to: "r", wait: .zero) })
 }
 
+func checkParticipants(_ parley: AsyncParley) async throws {
+    let (name, binary): (String, AsyncParley.Value) = ("p/../é ?", .binary(0...255))
+    try await parley.withParticipant(name) { participant in
+        same([name], try await collect(parley.participants()))
+        same(nil, try await participant.state())
+        same(0, try await participant.readInbox(wait: .milliseconds(100)).count)
+        var ids: [String] = [try await parley.sendMessage(binary, to: name, from: name, ttl: .seconds(600))]
+        ids += try await parley.sendMessages([.init("", to: name), .init("c", to: name, channel: "other")])
+        let read: [AsyncParley.InboxMessage] = try await participant.readInbox()
+        same(ids, read.map(\.id))
+        same([binary, "", "c"], read.map(\.body))
+        same(name, read[0].sender)
+        same(["c"], try await collect(participant.inbox(channel: "other"), 1).map(\.body))
+        for _ in 1...2 { try await participant.acknowledge(read[0]) }
+        same("message_not_found", await failure { try await participant.step(take: read) })
+        same("UsageError", await failure { try await participant.step(state: "1,\"take\":[]") })
+        let step: AsyncParley.StepResult = try await participant.step(
+            take: Array(read[1...]), state: "123456789012345678901234567890", send: [.init("d", to: name)])
+        same(step.sent, try await participant.readInbox().map(\.id))
+    }
+    same("123456789012345678901234567890", try await parley.participant(name).state())
+    try await parley.removeParticipant(name)
+    same("participant_not_found", await failure { _ = try await parley.participant(name).state() })
+}
+
+func checkStepsAndBroadcasts(_ parley: AsyncParley) async throws {
+    try await parley.withParticipant("bank") { bank in
+        try await bank.setState(.json(100))
+        same("txn_failed", await failure { try await bank.step(state: "0", if: [.exists("step")]) })
+        let step: AsyncParley.StepResult = try await bank.step(
+            state: "90", send: [.init("10", to: "bank")], if: [.absent("step")],
+            then: [.put("step", "1"), .get("step")])
+        same([step.transaction.revision], step.transaction.reads.map { $0?.revision })
+        let snapshot: AsyncParley.GlobalSnapshot = try await parley.globalSnapshot()
+        same(true, snapshot.isComplete)
+        same(["bank": "90"], snapshot.states)
+        same(step.sent, snapshot.messages.map(\.id))
+    }
+    let id: String = try await parley.broadcast("all", channel: "news")
+    for node in ["n1", "n2", "n3"] {
+        same(id, try await collect(parley.participant(node).inbox(channel: "news"), 1)[0].id)
+    }
+}
+
+func checkInboxGaps(_ parley: AsyncParley) async throws {
+    try await parley.withParticipant("gaps") { participant in
+        try await parley.sendMessage("expired", to: "gaps", ttl: .milliseconds(1))
+        while await failure({ _ = try await participant.readInbox() }) != "InboxGapError" {
+            try await Task.sleep(for: .milliseconds(100))
+        }
+        try await parley.sendMessage("kept", to: "gaps")
+        let read: [AsyncParley.InboxMessage] = try await collect(participant.inbox(includeGaps: true), 2)
+        same([true, false], read.map(\.isGap))
+        try await participant.acknowledge(read[0])
+        same(["kept"], try await participant.readInbox().map(\.body))
+    }
+}
+
 /// A child process that inherits a connection keeps a cancelled request alive.
 func checkChildProcess(_ parley: AsyncParley) async throws {
     let receiver = Task { try await parley.receive(from: "inherited", wait: .seconds(60)) }
@@ -255,10 +313,13 @@ for client in [parley, sharded] {
     try await checkLocks(client)
     try await checkSubscriptions(client)
     try await checkRequests(client)
+    try await checkParticipants(client)
 }
 try await checkQueuesAndTransactions(parley)
 try await checkFullQueue(parley)
 try await checkGaps(parley)
+try await checkStepsAndBroadcasts(parley)
+try await checkInboxGaps(parley)
 try await checkChildProcess(parley)
 try await checkTasks(parley)
 try await checkTracesAndBulkCancellation(parley)

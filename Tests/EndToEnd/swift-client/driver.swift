@@ -95,7 +95,7 @@ final class Driver: Sendable {
         case ClientError.unavailable: "unavailable"
         case ClientError.unknownOutcome: "outcome_unknown"
         case is AsyncParley.LostError: "lost"
-        case is AsyncParley.GapError: "gap"
+        case is AsyncParley.GapError, is AsyncParley.InboxGapError: "gap"
         default: "\(type(of: error))"
         }
     }
@@ -136,6 +136,9 @@ final class Driver: Sendable {
             let reply: AsyncParley.Value? = try await parley.request(
                 request.value("body"), to: request["topic"], wait: request.duration("wait_ms"))
             if let reply { return ["reply": reply.base64] }
+        case "send_messages":
+            let (recipient, bodies): (String, [String]) = try (request["to"], request["texts"])
+            return ["ids": try await parley.sendMessages(bodies.map { .init(.text($0), to: recipient) })]
         case "add_task":
             struct NewTask: Decodable { let payload: Payload }
             let task = try JSONDecoder().decode(NewTask.self, from: request.line)
@@ -181,6 +184,7 @@ final class Driver: Sendable {
                 if try request["ack"] { try await parley.acknowledge(message) }
                 try request.emit(["offset": message.offset, "body": message.body.base64])
             }
+        case "participate": try await participate(request)
         case "lease":
             try await parley.withLease(ttl: request.duration("ttl_ms")) { lease in
                 try request.emit(["lease": lease.id])
@@ -216,6 +220,24 @@ final class Driver: Sendable {
                 return try payload.large == nil ? .json(1) : .json(String(repeating: "x", count: 200_000))
             }
         case let other: throw DriverError(reason: "unknown operation \(other)")
+        }
+    }
+
+    private func participate(_ request: Request) async throws {
+        try await parley.withParticipant(request["name"], ttl: request.duration("ttl_ms")) { participant in
+            var count: Int = try await participant.state()?.decode() ?? 0
+            try request.emit([:])
+            for try await message in participant.inbox() {
+                if let next: String = try request.optional("forward") {
+                    count += 1
+                    try await participant.step(
+                        take: [message], state: .json(count), send: [.init(message.body, to: next)],
+                        then: [.increment("steps/\(participant.name)")])
+                } else if try request["ack"] {
+                    try await participant.acknowledge(message)
+                }
+                try request.emit(["message": message.id, "body": message.body.base64])
+            }
         }
     }
 }

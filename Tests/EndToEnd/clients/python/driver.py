@@ -21,6 +21,7 @@ ERRORS = {
     parley.OutcomeUnknownError: "outcome_unknown",
     parley.LostError: "lost",
     parley.GapError: "gap",
+    parley.InboxGapError: "gap",
 }
 RESULT_NAMES = {
     "put": "revision",
@@ -29,7 +30,9 @@ RESULT_NAMES = {
     "list": "keys",
     "publish": "offset",
     "request": "reply",
+    "send_messages": "ids",
 }
+UNTIL_STOPPED = ("work", "watch", "mirror", "follow", "subscribe", "participate", "lease", "lock", "elect")
 output = threading.Lock()
 locks: dict[int, parley.Lock] = {}
 running: dict[int, asyncio.Task[None]] = {}
@@ -50,6 +53,8 @@ def report(request: Fields, value: object) -> None:
             )
         case parley.TopicMessage():
             emit(request, event={"offset": value.offset, "body": value.body})
+        case parley.InboxMessage():
+            emit(request, event={"message": value.id, "body": value.body})
         case dict():
             emit(request, event={"items": {key: item.value for key, item in value.items()}})
         case list():
@@ -91,6 +96,8 @@ def begin(client: parley.Client | parley.AsyncClient, request: Fields) -> Any:
             return client.publish(topic, b64decode(body))
         case {"op": "request", "topic": topic, "body": body, "wait_ms": wait}:
             return client.request(topic, b64decode(body), wait=wait / 1000)
+        case {"op": "send_messages", "to": to, "texts": texts}:
+            return client.send_messages([parley.OutgoingMessage(to, text) for text in texts])
         case {"op": "add_task", "kind": kind, "payload": payload}:
             return client.add_task(kind, payload)
         case {"op": "watch", "prefix": prefix, "from": start}:
@@ -110,6 +117,18 @@ def begin(client: parley.Client | parley.AsyncClient, request: Fields) -> Any:
         case {"op": "discover" | "follow" as op, "service": service, "tags": tags}:
             return getattr(client, op)(service, tags=tags)
     raise ValueError(f"unknown request: {request}")
+
+
+def forward(
+    client: parley.Client | parley.AsyncClient, request: Fields, message: parley.InboxMessage, count: int
+) -> Any:
+    return client.step(
+        message.to,
+        take=[message],
+        state=count,
+        send=[parley.OutgoingMessage(request["forward"], message.body)],
+        then=[txn.increment(f"steps/{message.to}")],
+    )
 
 
 def result_fields(op: str, value: object) -> Fields:
@@ -178,6 +197,16 @@ async def run_async(client: parley.AsyncClient, request: Fields) -> object:
                 if request["ack"]:
                     await client.ack(message)
                 report(request, message)
+        case "participate":
+            async with client.participant(request["name"], ttl=request["ttl_ms"] / 1000):
+                count = await client.state(request["name"]) or 0
+                report(request, None)
+                async for item in client.inbox(request["name"]):
+                    if "forward" in request:
+                        await forward(client, request, item, count := count + 1)
+                    elif request["ack"]:
+                        await client.ack(item)
+                    report(request, item)
         case "lease" | "lock" | "elect" | "register":
             async with begin(client, request) as hold, stopping_async(request):
                 report(request, hold)
@@ -210,6 +239,16 @@ def run_sync(client: parley.Client, request: Fields) -> object:
                 if request["ack"]:
                     client.ack(message)
                 report(request, message)
+        case "participate":
+            with client.participant(request["name"], ttl=request["ttl_ms"] / 1000):
+                count = client.state(request["name"]) or 0
+                report(request, None)
+                for item in client.inbox(request["name"]):
+                    if "forward" in request:
+                        forward(client, request, item, count := count + 1)
+                    elif request["ack"]:
+                        client.ack(item)
+                    report(request, item)
         case "lease" | "lock" | "elect":
             with begin(client, request) as hold, stopping(request):
                 report(request, hold)
@@ -232,7 +271,7 @@ async def run(client: parley.Client | parley.AsyncClient, request: Fields) -> ob
         with begin(client, request) as nothing:
             report(request, nothing)
             await asyncio.Event().wait()
-    if request["op"] in ("work", "watch", "mirror", "follow", "subscribe", "lease", "lock", "elect"):
+    if request["op"] in UNTIL_STOPPED:
         with parley.Client() as own:  # A blocking call is stopped by closing its client.
             return await asyncio.to_thread(run_sync, own, request)
     return await asyncio.to_thread(run_sync, client, request)

@@ -24,7 +24,7 @@ install_from_git() { # into the environment ./git, from a new repository: the ch
 scenarios() { python3 "$clients/run.py" "$@"; }
 driver() { echo "wheel/bin/python '$clients/python/driver.py' $1"; }
 
-for example in first leader config worker billing; do
+for example in first leader config worker billing account; do
     awk -v mark="<!-- example: $example -->" '$0 == mark { getline; on = 1; next } /^```/ { on = 0 } on' \
         "$root/Sources/Manual/Python.md" >"$example.py"
     lines=$(wc -l <"$example.py")

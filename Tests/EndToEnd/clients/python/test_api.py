@@ -20,7 +20,7 @@ from unittest import mock
 
 import parley
 from nodes import DEADLINE, NODES, Cluster, eventually, same
-from parley import txn
+from parley import OutgoingMessage, txn
 
 
 class ClusterTest(unittest.IsolatedAsyncioTestCase):
@@ -266,6 +266,93 @@ class Topics(ClusterTest):
             same(next(messages).offset, offset)
             with self.cluster.killed(0), self.assertRaises(parley.UnavailableError):
                 next(messages)
+
+
+class Participants(ClusterTest):
+    def test_both_clients_take_the_same_arguments(self) -> None:
+        same(*(inspect.signature(each.inbox).parameters for each in (parley.Client, parley.AsyncClient)))
+
+    def test_inboxes_and_states(self) -> None:
+        self.connect().create_namespace("sharded", shards=2, depth=1)
+        for namespace in ("default", "sharded"):
+            with self.subTest(namespace):
+                self.check_inbox_and_state(self.connect(namespace=namespace), "p/../é ?")
+
+    def check_inbox_and_state(self, client: parley.Client, name: str) -> None:
+        binary, trace = bytes(range(256)), "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+        with client.participant(name):
+            self.assertIn(name, client.participants())
+            same((client.state(name), client.read_inbox(name, wait=0.1)), (None, []))
+            ids = [client.send_message(name, binary, sender=name, ttl=600, traceparent=trace)]
+            ids += client.send_messages([OutgoingMessage(name, ""), OutgoingMessage(name, "c", "other")])
+            read = client.read_inbox(name)
+            same([(each.id, each.body) for each in read], list(zip(ids, (binary, b"", b"c"), strict=True)))
+            same((read[0].sender, read[0].traceparent), (name, trace))
+            same(next(client.inbox(name, channel="other")), read[2])
+            for _ in range(2):
+                client.ack(read[0])
+            with self.rejected("message_not_found"):
+                client.step(name, take=read)
+            client.set_state(name, 10**30)
+            sent = client.step(name, take=read[1:], send=[OutgoingMessage(name, "d")]).sent
+            same([each.id for each in client.read_inbox(name)], sent)
+        same(client.state(name), 10**30)
+        client.step(name, state=None)
+        same(client.state(name), None)
+        client.remove_participant(name)
+        with self.rejected("participant_not_found"):
+            client.read_inbox(name)
+
+    def test_steps_and_snapshots(self) -> None:
+        client = self.connect()
+        with client.participant("a"), client.participant("b"):
+            client.set_state("a", 100)
+            with self.rejected("txn_failed"):
+                client.step("a", state=0, when=[txn.exists("paid")])
+            with self.rejected("participant_not_found"):
+                client.send_messages([OutgoingMessage("b", "1"), OutgoingMessage("missing", "2")])
+            outcome = client.step(
+                "a", state=90, send=[OutgoingMessage("b", "10")], then=[txn.put("paid", "10")]
+            )
+            same(outcome.results, [outcome.revision])
+            snapshot = client.global_snapshot()
+            same((snapshot.complete, snapshot.states["a"]), (True, 90))
+            payments = [(each.id, each.to, each.body) for each in snapshot.messages if each.sender == "a"]
+            same(payments, [(outcome.sent[0], "b", b"10")])
+
+    def test_gaps(self) -> None:
+        client = self.connect()
+        with client.participant("gaps"):
+            client.send_message("gaps", "expired", ttl=0.001)
+            eventually("the gap", lambda: any(m.is_gap for m in client.read_inbox("gaps", include_gaps=True)))
+            client.send_message("gaps", "kept")
+            with self.assertRaises(parley.InboxGapError) as caught:
+                client.read_inbox("gaps")
+            gap, message = islice(client.inbox("gaps", include_gaps=True), 2)
+            same((gap, gap.sender, bool(gap.reason)), (caught.exception.gap, None, True))
+            same(message.body, b"kept")
+            client.ack(gap)
+            same(next(client.inbox("gaps")), message)
+
+    def test_iteration_spans_batches(self) -> None:
+        client, bodies = self.connect(), [b"%d" % number for number in range(1500)]
+        with client.participant("many"):
+            for start in range(0, len(bodies), 500):
+                client.send_messages([OutgoingMessage("many", body) for body in bodies[start : start + 500]])
+            messages = client.inbox("many")
+            for start in range(0, len(bodies), 300):
+                batch = list(islice(messages, 300))
+                same([message.body for message in batch], bodies[start : start + 300])
+                client.step("many", take=batch)
+
+    def test_broadcast_is_read_at_each_node(self) -> None:
+        client = self.connect()
+        sent = client.broadcast("all", channel="news")
+        for node in NODES:
+            message = next(client.inbox(f"n{node}", channel="news"))
+            same((message.id, message.body), (sent, b"all"))
+            client.ack(message)
+            same(client.read_inbox(f"n{node}", channel="news"), [])
 
 
 class Interruptions(ClusterTest):
