@@ -161,7 +161,11 @@ send PUT '/participants/ann?ttl=1h'
 send PUT /participants/ann/state --json "$payload"
 view messages
 sees "a participant's state is unchanged" 'text("main").includes("12345678901234567890")'
-send POST '/messages/ann?ttl=1ms' -d expired
+# A move loses the messages that the former home has in memory.
+send POST '/messages/ann?delivery=reliable' -d lost
+is_redirected() { [ "$(status "$(url 2)/inbox/ann")" = 307 ]; }
+within 10 is_redirected
+P=$(url 2) send PUT '/participants/ann?ttl=1h&move'
 within 10 holds /inbox/ann 'any(.items[]; .gap)'
 press Send ann
 fill '[name=body]' '<i>é'

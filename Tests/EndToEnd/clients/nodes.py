@@ -150,6 +150,13 @@ class Cluster:
         (self.directory / "keys.ndjson").write_text("".join(lines))
         self.command("import", "keys.ndjson")
 
+    def create_inbox_gap(self, name: str) -> None:
+        """Registers a participant, and moves it away from the node that has its message in memory."""
+        same(self._attempt(0, "PUT", f"/participants/{name}?ttl=5m")[0], 201)
+        same(self._attempt(0, "POST", f"/messages/{name}?delivery=reliable", "lost")[0], 202)
+        eventually("the redirect", lambda: self._attempt(1, "GET", f"/inbox/{name}")[0] == 307)
+        same(self._attempt(1, "PUT", f"/participants/{name}?ttl=5m&move")[0], 200)
+
     def endpoints(self, first: int) -> str:
         return ",".join(self.urls[first:] + self.urls[:first])
 

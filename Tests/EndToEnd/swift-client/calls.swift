@@ -224,12 +224,21 @@ func checkStepsAndBroadcasts(_ parley: AsyncParley) async throws {
 }
 
 func checkInboxGaps(_ parley: AsyncParley) async throws {
+    let nodes: [Endpoint] = try AsyncParley.Configuration.fromEnvironment().endpoints
+    func call(_ node: Int, _ method: String, _ path: String, _ query: [(name: String, value: String?)]) throws
+    {
+        var client: ClusterClient = ClusterClient(
+            endpoints: [nodes[node]], timeout: .seconds(30), transport: CurlTransport())
+        _ = try client.sendChecked(ParleyRequest(method, path, query: query))
+    }
+    // The participant moves away from the node that has its message in memory.
+    try call(0, "PUT", "/participants/gaps", [("ttl", "5m")])
+    try call(0, "POST", "/messages/gaps", [("delivery", "reliable")])
+    while try await parley.participant("gaps").readInbox(wait: .seconds(1)).isEmpty {}
+    try call(1, "PUT", "/participants/gaps", [("ttl", "5m"), ("move", nil)])
     try await parley.withParticipant("gaps") { participant in
-        try await parley.sendMessage("expired", to: "gaps", ttl: .milliseconds(1))
-        while await failure({ _ = try await participant.readInbox() }) != "InboxGapError" {
-            try await Task.sleep(for: .milliseconds(100))
-        }
         try await parley.sendMessage("kept", to: "gaps")
+        same("InboxGapError", await failure { _ = try await participant.readInbox() })
         let read: [AsyncParley.InboxMessage] = try await collect(participant.inbox(includeGaps: true), 2)
         same([true, false], read.map(\.isGap))
         try await participant.acknowledge(read[0])

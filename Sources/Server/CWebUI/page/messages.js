@@ -101,7 +101,7 @@ const part = (name, needs, title, load, body) => {
                 problem = null;
             } catch (refusal) {
                 if (refusal.status === 401) throw refusal;
-                problem = refusal.message;
+                problem = refusal;
             }
         },
         draw(redraw) {
@@ -115,7 +115,9 @@ const part = (name, needs, title, load, body) => {
                 h("h2", { id: name }, title),
                 !session.sees(needs) &&
                     h("p.empty", `Permission denied: you need read permission on "${needs}".`),
-                problem && h("p.problem", { role: "alert" }, problem),
+                problem?.code === "cross_shard"
+                    ? h("p.empty.cross-shard", `Not available: ${problem.message}.`)
+                    : problem && h("p.problem", { role: "alert" }, problem.message),
                 answer &&
                     !problem &&
                     h(
@@ -162,9 +164,9 @@ const onTheWay = part(
                 messages.slice(0, shown),
                 (message) => [
                     message.id,
-                    message.from ?? "",
+                    message.from,
                     message.to,
-                    content(message),
+                    excerpt(message, "body"),
                     message.in_inbox ? "in inbox" : "in flight",
                 ],
                 "No messages are in flight.",

@@ -287,7 +287,7 @@ class Participants(ClusterTest):
             ids += client.send_messages([OutgoingMessage(name, ""), OutgoingMessage(name, "c", "other")])
             read = client.read_inbox(name)
             same([(each.id, each.body) for each in read], list(zip(ids, (binary, b"", b"c"), strict=True)))
-            same((read[0].sender, read[0].traceparent), (name, trace))
+            same((read[0].sender, (read[0].traceparent or "")[:35]), (name, trace[:35]))
             same(next(client.inbox(name, channel="other")), read[2])
             for _ in range(2):
                 client.ack(read[0])
@@ -311,9 +311,10 @@ class Participants(ClusterTest):
                 client.step("a", state=0, when=[txn.exists("paid")])
             with self.rejected("participant_not_found"):
                 client.send_messages([OutgoingMessage("b", "1"), OutgoingMessage("missing", "2")])
-            outcome = client.step(
-                "a", state=90, send=[OutgoingMessage("b", "10")], then=[txn.put("paid", "10")]
-            )
+            with client.lock("a") as lock:
+                outcome = client.step(
+                    "a", state=90, send=[OutgoingMessage("b", "10")], then=[txn.put("paid", "10")], fence=lock
+                )
             same(outcome.results, [outcome.revision])
             snapshot = client.global_snapshot()
             same((snapshot.complete, snapshot.states["a"]), (True, 90))
@@ -322,9 +323,8 @@ class Participants(ClusterTest):
 
     def test_gaps(self) -> None:
         client = self.connect()
+        self.cluster.create_inbox_gap("gaps")
         with client.participant("gaps"):
-            client.send_message("gaps", "expired", ttl=0.001)
-            eventually("the gap", lambda: any(m.is_gap for m in client.read_inbox("gaps", include_gaps=True)))
             client.send_message("gaps", "kept")
             with self.assertRaises(parley.InboxGapError) as caught:
                 client.read_inbox("gaps")

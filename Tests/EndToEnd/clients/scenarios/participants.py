@@ -48,12 +48,10 @@ def inbox_keeps_unacknowledged_messages(test: Context) -> None:
 
 @scenario(quick=True)
 def gap_ends_an_inbox_iteration(test: Context) -> None:
-    cluster, client = test.cluster, test.driver()
-    cluster.call("PUT", "/participants/late?ttl=1m")
-    cluster.call("POST", "/messages/late?ttl=1ms", "expired")
-    eventually("the gap", lambda: any("gap" in item for item in cluster.call("GET", "/inbox/late")["items"]))
-    send(client, "late", "kept")
-    participant = client.start("participate", name="late", ttl_ms=60000, ack=True)
+    client = test.driver()
+    test.cluster.create_inbox_gap("moved")
+    send(client, "moved", "kept")
+    participant = client.start("participate", name="moved", ttl_ms=60000, ack=True)
     participant.fails("gap")
     same(client.events[participant.id], [{}])
 

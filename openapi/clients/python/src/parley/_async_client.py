@@ -473,10 +473,10 @@ class AsyncClient:
         request = Request("GET", f"{_participants.path(name)}/state")
         return (await self._participants.call(name, lambda: self._transport.send(request))).json["state"]
 
-    async def set_state(self, name: str, state: object) -> None:
+    async def set_state(self, name: str, state: object, *, fence: Lock | None = None) -> None:
         """Replaces a participant's state with a JSON value."""
         path, body = f"{_participants.path(name)}/state", to_json(state)
-        await self._participants.call(name, lambda: self._write("PUT", path, {}, body))
+        await self._participants.call(name, lambda: self._write("PUT", path, {}, body, fence=fence))
 
     async def step(
         self,
@@ -487,6 +487,7 @@ class AsyncClient:
         send: Sequence[OutgoingMessage] = (),
         when: Sequence[txn.Guard] = (),
         then: Sequence[txn.Operation] = (),
+        fence: Lock | None = None,
     ) -> txn.StepOutcome:
         """Atomically acknowledges `take`, replaces the state if one is given, sends, and applies `then`.
 
@@ -502,7 +503,7 @@ class AsyncClient:
         members: JSONObject = {member: items for member, items in lists.items() if items}
         body = to_json(members if state is ... else members | {"state": state})
         path = f"{_participants.path(name)}/step"
-        fields = await self._participants.call(name, lambda: self._write("POST", path, {}, body))
+        fields = await self._participants.call(name, lambda: self._write("POST", path, {}, body, fence=fence))
         return txn.StepOutcome._parse(fields)
 
     async def global_snapshot(self) -> GlobalSnapshot:

@@ -199,7 +199,7 @@ class InboxMessage:
 
 @dataclass(frozen=True, slots=True)
 class GlobalSnapshot:
-    """The participants' states by name, and their unacknowledged messages, at one point in time."""
+    """The states by name, except missing ones, and the unacknowledged messages, at one point in time."""
 
     states: dict[str, Any]
     messages: list[InboxMessage]
@@ -207,7 +207,7 @@ class GlobalSnapshot:
 
     @classmethod
     def _parse(cls, fields: JSONObject) -> Self:
-        states = {name: each["state"] for name, each in fields["states"].items()}
+        states = {name: each["state"] for name, each in fields["states"].items() if each["state"] is not None}
         items = (item for channel in fields["channels"].values() for item in channel)
         return cls(states, [InboxMessage._parse(item["to"], item) for item in items], fields["complete"])
 
