@@ -161,6 +161,26 @@ send PUT '/participants/ann?ttl=1h'
 send PUT /participants/ann/state --json "$payload"
 view messages
 sees "a participant's state is unchanged" 'text("main").includes("12345678901234567890")'
+# A move loses the messages that the former home has in memory.
+send POST '/messages/ann?delivery=reliable' -d lost
+is_redirected() { [ "$(status "$(url 2)/inbox/ann")" = 307 ]; }
+within 10 is_redirected
+P=$(url 2) send PUT '/participants/ann?ttl=1h&move'
+within 10 holds /inbox/ann 'any(.items[]; .gap)'
+press Send ann
+fill '[name=body]' '<i>é'
+submit
+page until 'text("dialog").includes("Sent as")'
+dismiss
+press Inbox ann
+submit
+sees "an inbox shows its gap and the sent message" 'text("dialog .badge") === "gap" && text("dialog").includes("<i>é")'
+dismiss
+same "and keeps both" 2 "$(field /inbox/ann '.items | length')"
+press Delete ann
+fill '[name=confirm]' ann
+confirm
+same "a participant is deleted" 0 "$(field /participants '.items | length')"
 send POST /queues/reports --data-binary "@$WORK/result"
 view queues
 press reports
