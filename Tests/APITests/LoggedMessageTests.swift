@@ -53,7 +53,9 @@ import Testing
     @Test(arguments: ["none", "fifo", "causal", "total"])
     func `delivery is logged by default, and only level 5 can use links instead`(ordering: String) throws {
         let plan = try write("/messages/n1?ordering=\(ordering)", body: "x")
-        #expect(plan.sending?.messages.first?.delivery == .logged && plan.sending?.messages.first?.ordering.rawValue == ordering)
+        #expect(
+            plan.sending?.messages.first?.delivery == .logged
+                && plan.sending?.messages.first?.ordering.rawValue == ordering)
         #expect((plan.overLinks != nil) == ["none", "fifo"].contains(ordering))
     }
 

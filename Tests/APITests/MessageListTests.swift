@@ -18,7 +18,9 @@ import Testing
     @Test func `a batch is parsed in order, and query parameters apply to every message`() throws {
         let plan = plan(
             #" [{"to":"a","body":"1"},{"to":["b","c"],"body":"2","channel":"x"}]"#, "/messages?from=me")
-        guard case .write(let write) = plan, case .list(let messages) = write.sending else { throw Unexpected(plan) }
+        guard case .write(let write) = plan, case .list(let messages) = write.sending else {
+            throw Unexpected(plan)
+        }
         #expect(messages.map(\.to) == [.named(["a"]), .named(["b", "c"])])
         #expect(messages.map(\.body) == [Array("1".utf8), Array("2".utf8)])
         #expect(messages.map(\.channel) == ["default", "x"])
@@ -27,7 +29,8 @@ import Testing
 
     @Test func `a batch uses links only if none of its messages is logged`() throws {
         let quick = #"{"to":"a","body":"1","delivery":"unreliable"}"#
-        guard case .messages = plan("[\(quick)]"), case .write(let write) = plan(#"[\#(quick),{"to":"a","body":""}]"#)
+        guard case .messages = plan("[\(quick)]"),
+            case .write(let write) = plan(#"[\#(quick),{"to":"a","body":""}]"#)
         else { throw Unexpected(plan("[\(quick)]")) }
         #expect(write.sending?.messages.map(\.delivery) == [.logged, .logged])
     }

@@ -205,7 +205,8 @@ import WatchProtocol
     @Test func `inbox responses show pending messages and the acknowledged count`() throws {
         var item = InboxItem(id: RequestID(high: 1, low: 2), time: WallTime(milliseconds: 0))
         item.body = [0xff]
-        let inbox = api.render(inbox: [item], depth: 1, traits: RequestTraits(), context: Fixture().context).json
+        let inbox = api.render(inbox: [item], depth: 1, traits: RequestTraits(), context: Fixture().context)
+            .json
         #expect(inbox["items"]?[0]?["body_b64"]?.string == "/w==")
         #expect(inbox["depth"]?.integer == 1)
         guard case .inbox(let query) = try local("/inbox/n2?wait=3s&max=5&channel=x&ack=auto").view else {
@@ -218,7 +219,9 @@ import WatchProtocol
             Issue.record("no question about the node")
             return
         }
-        #expect(plan.view == .acknowledge(.init(participant: "n2", id: item.id, includesEarlier: true, channel: nil)))
+        #expect(
+            plan.view
+                == .acknowledge(.init(participant: "n2", id: item.id, includesEarlier: true, channel: nil)))
         #expect(
             api.render(acknowledged: 3, depth: 1, traits: plan.traits, context: Fixture().context).text
                 == #"{"acknowledged":3,"depth":1}"# + "\n")

@@ -67,7 +67,9 @@ import Testing
         _ = try fixture.answer(.put, "/participants/b")
         _ = try fixture.answer(.put, "/participants/a")
         _ = try fixture.answer(.put, "/participants/a/state", body: "7")
-        #expect(try fixture.answer(.get, "/participants/a/state?at=1970-01-01T00:00:01Z").json["state"]?.integer == 7)
+        #expect(
+            try fixture.answer(.get, "/participants/a/state?at=1970-01-01T00:00:01Z").json["state"]?.integer
+                == 7)
         #expect(code(.get, "/participants/a/state?at=yesterday") == "bad_request")
         let forgotten = try fixture.answer(.get, "/participants/a/state?at=1970-01-01T00:00:00.001Z/0003")
         #expect(forgotten.status == 410 && forgotten.json["since"]?.string == "1970-01-01T00:00:00.002Z/0000")

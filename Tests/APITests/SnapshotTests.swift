@@ -45,13 +45,18 @@ import Testing
     }
 
     @Test mutating func `a global snapshot has the states and the unconsumed messages`() throws {
-        _ = try fixture.answer(.post, "/participants/a/step", body: #"{"state":1,"send":[{"to":"b","body":"5"}]}"#)
+        _ = try fixture.answer(
+            .post, "/participants/a/step", body: #"{"state":1,"send":[{"to":"b","body":"5"}]}"#)
         _ = try fixture.answer(.post, "/broadcast?abstraction=atomic", body: "all")
         func snapshot() throws -> JSONValue {
-            guard case .read(let read) = plan(.post, "/state/snapshot") else { throw Unexpected(plan(.post, "/")) }
+            guard case .read(let read) = plan(.post, "/state/snapshot") else {
+                throw Unexpected(plan(.post, "/"))
+            }
             var context = fixture.context
             context.isOffloaded = true
-            guard case .response(let response) = api.render(read: read, keyspace: fixture.keyspace, context: context)
+            guard
+                case .response(let response) = api.render(
+                    read: read, keyspace: fixture.keyspace, context: context)
             else { return .null }
             return response.json
         }
@@ -60,7 +65,8 @@ import Testing
         #expect(whole["states"]?.members?.map(\.name) == ["a", "b", "n1", "n2", "n3"])
         #expect(whole["channels"]?.members?.map(\.name) == ["a->b", "n2->n1", "n2->n2", "n2->n3"])
         #expect(whole["channels"]?["a->b"]?[0]?["body"]?.string == "5")
-        fixture.apply(.act(ReportLinkMessages { ($0.inbox, $0.home, $0.process, $0.isHolding) = ("b", "n2", 1, true) }))
+        fixture.apply(
+            .act(ReportLinkMessages { ($0.inbox, $0.home, $0.process, $0.isHolding) = ("b", "n2", 1, true) }))
         #expect(try snapshot()["complete"]?.bool == false && snapshot()["open"]?[0]?.string == "*->b")
     }
 }

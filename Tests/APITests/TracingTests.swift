@@ -48,7 +48,8 @@ import Testing
     @Test func `inbox messages include their trace context`() throws {
         var both = [InboxItem](repeating: InboxItem(id: .none, time: WallTime(milliseconds: 0)), count: 2)
         both[0].trace = read([("traceparent", Self.parent), ("tracestate", "a=1")])
-        let items = api.render(inbox: both, depth: 2, traits: RequestTraits(), context: Fixture().context).json
+        let items = api.render(inbox: both, depth: 2, traits: RequestTraits(), context: Fixture().context)
+            .json
         #expect(items["items"]?[0]?["traceparent"]?.string == Self.parent)
         #expect(items["items"]?[0]?["tracestate"]?.string == "a=1")
         #expect(items["items"]?[1]?["traceparent"] == nil && items["items"]?[1]?["tracestate"] == nil)

@@ -29,7 +29,8 @@ import Testing
     }
 
     private func texts(_ messages: some Sequence<LinkInbox.Message>) -> String {
-        messages.map { $0.item.gap == nil ? "\($0.item.id.low)" : "gap\($0.item.missed)" }.joined(separator: " ")
+        messages.map { $0.item.gap == nil ? "\($0.item.id.low)" : "gap\($0.item.missed)" }.joined(
+            separator: " ")
     }
 
     @Test func `messages stay in arrival order until they are removed`() {
@@ -63,7 +64,8 @@ import Testing
     @Test func `byte limits apply to each inbox and to all inboxes together`() {
         let half = Limits.inboxBytes / 2 - 1_000
         let filled = (1...20).map { "p\($0)" }.filter { name in
-            put(1, into: name, bytes: half) && put(2, into: name, bytes: half) && !put(3, into: name, bytes: half)
+            put(1, into: name, bytes: half) && put(2, into: name, bytes: half)
+                && !put(3, into: name, bytes: half)
         }
         #expect(filled.count == LinkInboxes.byteLimit / Limits.inboxBytes)
     }
@@ -94,7 +96,8 @@ import Testing
     @Test func `a stamped message round-trips, without its vector if that does not fit`() throws {
         var stamp = Stamp(lamport: 5, hybrid: HybridTime(WallTime(milliseconds: 9), 2))
         stamp.vector = VectorTime(["n1": 300, "n2": 1])
-        let note = InboxMessage(sender: "a", recipient: "b", channel: "c", id: .init(high: 1, low: 2), body: [7])
+        let note = InboxMessage(
+            sender: "a", recipient: "b", channel: "c", id: .init(high: 1, low: 2), body: [7])
         let sent = StampedMessage(note, stamp)
         let whole = try #require(StampedMessage(sent.encoded()))
         #expect(whole.message == note && whole.stamp == stamp)

@@ -109,7 +109,9 @@ struct InvariantWorkTests {
     @Test func `I52: detects a task claim or a message that expires early`() throws {
         for (milliseconds, isEarly) in [(960, false), (940, true)] {
             var script = CoordinationScript()
-            let letter = OutgoingMessage { ($0.to, $0.timeToLive) = ([.init(inbox: "n1", isNode: true)], 1_000) }
+            let letter = OutgoingMessage {
+                ($0.to, $0.timeToLive) = ([.init(inbox: "n1", isNode: true)], 1_000)
+            }
             let tasks = [Store.Operation.act(add()), .act(claim)]
             for steps in [tasks, [.act(SendLoggedMessage(letter))]] {
                 let invariant = NoEarlyWorkExpiry()
@@ -140,7 +142,11 @@ struct InvariantWorkTests {
             try invariant.check(applied, ghost, term: Term(1), script.index)
         }
         func send() throws -> StoreGhost.Applied {
-            let letter = OutgoingMessage { ($0.to, $0.timeToLive) = ([.init(inbox: "n1", isNode: true), .init(inbox: "p0", isNode: false)], 1_000) }
+            let letter = OutgoingMessage {
+                ($0.to, $0.timeToLive) = (
+                    [.init(inbox: "n1", isNode: true), .init(inbox: "p0", isNode: false)], 1_000
+                )
+            }
             return try script.apply(.act(SendLoggedMessage(letter)))
         }
         let register = RegisterParticipant(name: "p0", home: "n1", moves: false, timeToLive: 1_000)

@@ -41,18 +41,22 @@ import Testing
     @Test func `a node that is behind the retention gets one gap`() throws {
         var store = TimedStore()
         for number in 0...Limits.inboxMessages + 1 { store.apply(.announce(Self.said("\(number)"))) }
-        #expect(store.bodies(in: "n1").prefix(2) == ["gap", "2"] && store.bodies(in: "n1", on: "x") == ["gap"])
+        #expect(
+            store.bodies(in: "n1").prefix(2) == ["gap", "2"] && store.bodies(in: "n1", on: "x") == ["gap"])
         let node = MessageRecipient(named: "n1")
         let (gap, second) = (try #require(store.unread(in: "n1")[0].envelope?.id), store.unread(in: "n1")[1])
         store.apply(.act(AcknowledgeInbox(inbox: "n1", [second.offset])))
         store.apply(.announce(Self.said("more")))
-        store.apply(.act(AcknowledgeInbox(inbox: "n1", Array(store.keyspace.offsets(of: [gap], to: node).values))))
+        store.apply(
+            .act(AcknowledgeInbox(inbox: "n1", Array(store.keyspace.offsets(of: [gap], to: node).values))))
         #expect(store.keyspace.depth(of: node) == Limits.inboxMessages && store.bodies(in: "n2")[0] == "gap")
         store.advance(8 * 86_400_000)
         #expect(store.bodies(in: "n1") == ["gap"] && store.keyspace.depth(of: node) == 0)
     }
 
-    @Test(arguments: 1...4) func `each node reads broadcasts and its own messages in log order`(seed: Int) throws {
+    @Test(arguments: 1...4) func `each node reads broadcasts and its own messages in log order`(seed: Int)
+        throws
+    {
         var (store, random) = (TimedStore(), TestRandom(seed: UInt64(seed)))
         var model: [String: [String]] = ["n1": [], "n2": []]
         for number in 0..<300 {

@@ -6,7 +6,8 @@ import Testing
 
 extension OutgoingMessage {
     /// Names that begin with `n` and a digit are nodes.
-    init(_ body: [UInt8], to names: [String], sender: String = "s", channel: String = "c", ttl: Int64? = nil) {
+    init(_ body: [UInt8], to names: [String], sender: String = "s", channel: String = "c", ttl: Int64? = nil)
+    {
         self.init()
         to = names.map(MessageRecipient.init(named:))
         (self.sender, self.channel, self.body, timeToLive) = (sender, channel, body, ttl)
@@ -14,7 +15,9 @@ extension OutgoingMessage {
 }
 
 extension MessageRecipient {
-    init(named name: String) { self.init(inbox: name, isNode: name.first == "n" && name.last?.isNumber == true) }
+    init(named name: String) {
+        self.init(inbox: name, isNode: name.first == "n" && name.last?.isNumber == true)
+    }
 }
 
 extension TimedStore {
@@ -126,7 +129,8 @@ private let day: Int64 = 86_400_000
         store.apply(.put(key: [2], value: [0x78], guard: nil, returnPrevious: false))
         let revision = store.keyspace.revision
         store.step("a", taking: [id], state: "1", sending: [payment, stray], after: [put])
-        store.step("a", taking: [id, RequestID(high: 9, low: 9)], state: "1", sending: [payment], after: [put])
+        store.step(
+            "a", taking: [id, RequestID(high: 9, low: 9)], state: "1", sending: [payment], after: [put])
         store.step("a", taking: [id], state: "1", sending: [payment], after: [.increment(key: [2], by: 1)])
         #expect(store.bodies(in: "a") == ["x"] && store.unread(in: "b").isEmpty)
         #expect(store.keyspace.publishedState(of: "a") == nil && store.keyspace.revision == revision)
@@ -136,7 +140,8 @@ private let day: Int64 = 86_400_000
     }
 
     @Test mutating func `a step can refill the space that it frees in its own inbox`() throws {
-        store.post(Array(repeating: OutgoingMessage([], to: ["a"]), count: Limits.inboxMessages), isList: true)
+        store.post(
+            Array(repeating: OutgoingMessage([], to: ["a"]), count: Limits.inboxMessages), isList: true)
         let id = try #require(store.unread(in: "a").first?.envelope?.id)
         let own = [OutgoingMessage([0x78], to: ["a"])]
         #expect(store.step("a", sending: own).isRejectedByInbox)
@@ -152,14 +157,16 @@ private let day: Int64 = 86_400_000
             send.context.stamp = proposed.encoded(within: .max)
             let stamp = Stamp(leading: store.apply(.act(send)).output(SentMessages.self)?.stamp ?? [])
             #expect(stamp.lamport ?? 0 > last.lamport ?? 0)
-            #expect(stamp.compared(with: last)?.order == .after && stamp.hybrid?.wall.milliseconds == store.now)
+            #expect(
+                stamp.compared(with: last)?.order == .after && stamp.hybrid?.wall.milliseconds == store.now)
             last = stamp
         }
     }
 
     @Test mutating func `earlier states are kept within their limits`() throws {
         func read(at milliseconds: Int64) -> Outcome {
-            let time = Stamp(hybrid: HybridTime(WallTime(milliseconds: milliseconds), .max)).encoded(within: 0)
+            let time = Stamp(hybrid: HybridTime(WallTime(milliseconds: milliseconds), .max)).encoded(
+                within: 0)
             return store.apply(.act(ReadPastState { ($0.participant, $0.time) = (.init(named: "a"), time) }))
         }
         let start = store.now
@@ -179,7 +186,10 @@ private let day: Int64 = 86_400_000
     @Test mutating func `a home that loses messages from links leaves one gap`() {
         func report(_ process: UInt64, isHolding: Bool) {
             store.apply(
-                .act(ReportLinkMessages { ($0.inbox, $0.home, $0.process, $0.isHolding) = ("a", "n1", process, isHolding) }))
+                .act(
+                    ReportLinkMessages {
+                        ($0.inbox, $0.home, $0.process, $0.isHolding) = ("a", "n1", process, isHolding)
+                    }))
         }
         report(1, isHolding: true)
         report(1, isHolding: false)
@@ -189,7 +199,8 @@ private let day: Int64 = 86_400_000
         #expect(store.bodies(in: "a") == ["gap"])
         store.apply(.act(RegisterParticipant(name: "a", home: "n2", moves: true, timeToLive: day)))
         report(2, isHolding: true)
-        #expect(store.bodies(in: "a", on: "any") == ["gap", "gap"] && store.keyspace.inbox("a")?.linkProcess == 0)
+        #expect(
+            store.bodies(in: "a", on: "any") == ["gap", "gap"] && store.keyspace.inbox("a")?.linkProcess == 0)
     }
 
     @Test func `level 6 keeps the messages of level 5 with their order and expiry`() throws {

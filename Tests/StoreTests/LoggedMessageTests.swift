@@ -31,8 +31,10 @@ extension TimedStore {
 
     /// The number of message and inbox rows.
     fileprivate var inboxRows: Int {
-        [RowKind.loggedMessage, .loggedInbox, .inboxMessage, .inbox].map { keyspace.coordination.count(RowKey($0)) }
-            .reduce(0, +)
+        [RowKind.loggedMessage, .loggedInbox, .inboxMessage, .inbox].map {
+            keyspace.coordination.count(RowKey($0))
+        }
+        .reduce(0, +)
     }
 }
 
@@ -81,7 +83,9 @@ extension TimedStore {
         store.register("a")
         let mixed = store.send("x", to: ["nobody", "a", "n2"])
         #expect(mixed?.first == .unknown && mixed?.count == 3)
-        #expect(store.bodies(in: "a") == ["x"] && store.bodies(in: "n2") == ["x"] && store.bodies(in: "nobody") == [])
+        #expect(
+            store.bodies(in: "a") == ["x"] && store.bodies(in: "n2") == ["x"]
+                && store.bodies(in: "nobody") == [])
         let before = store.keyspace.coordination.count
         let message = OutgoingMessage([], to: ["nobody"])
         let refused = store.apply(.act(SendLoggedMessage(message)))

@@ -69,7 +69,9 @@ import Wire
     }
 
     private func view(_ method: HTTP.Method, _ target: String) throws -> LocalPlan.View {
-        guard case .local(let plan) = try harness.request(method, target).0.plan else { throw UnexpectedPlan() }
+        guard case .local(let plan) = try harness.request(method, target).0.plan else {
+            throw UnexpectedPlan()
+        }
         return plan.view
     }
 
@@ -93,16 +95,20 @@ import Wire
         let all = try items()
         #expect(all.map(\.body) == [[1], [2], Array("3".utf8), [4], Array("5".utf8)])
         for (last, logged) in [(2, [0]), (3, [0, 3])] {
-            guard case .acknowledge(let request) = try view(.post, "/inbox/n1/ack?upto=\(all[last].id)") else {
+            guard case .acknowledge(let request) = try view(.post, "/inbox/n1/ack?upto=\(all[last].id)")
+            else {
                 throw UnexpectedPlan()
             }
             let found = try #require(reader.find(request))
-            #expect(found.offsets == logged.map { all[$0].order } && found.fromLinks.map(\.item.id) == [all[2].id])
+            #expect(
+                found.offsets == logged.map { all[$0].order } && found.fromLinks.map(\.item.id) == [all[2].id]
+            )
         }
     }
 
     @Test func `a repeated message is marked while the original is in the inbox`() throws {
-        let note = InboxMessage(sender: "n2", recipient: "n1", channel: "c", id: .init(high: 1, low: 1), body: [])
+        let note = InboxMessage(
+            sender: "n2", recipient: "n1", channel: "c", id: .init(high: 1, low: 1), body: [])
         for _ in 0..<2 { receiver.deliver(note, mayRepeat: true) }
         #expect(try items().map(\.isDuplicate) == [false, true])
     }

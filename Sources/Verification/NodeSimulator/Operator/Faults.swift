@@ -56,7 +56,9 @@ struct Faults {
         case .clockStep:
             let step: Instant.TimeAmount = .seconds(scheduler.pickForPlan([-3_600, -30, 30]))
             victim.clockError = victim.clockError + step
-            if scheduler.plan.coinFlip() { try await crash([victim], for: .milliseconds(500), disconnects: false) }
+            if scheduler.plan.coinFlip() {
+                try await crash([victim], for: .milliseconds(500), disconnects: false)
+            }
             try await last(duration)
             victim.clockError = victim.clockError - step
         case .fullTenant: try await fillTenant()
