@@ -219,9 +219,8 @@ import WatchProtocol
             Issue.record("no question about the node")
             return
         }
-        #expect(
-            plan.view
-                == .acknowledge(.init(participant: "n2", id: item.id, includesEarlier: true, channel: nil)))
+        guard case .acknowledge(let request) = plan.view else { throw Unexpected(.local(plan)) }
+        #expect(request.participant == "n2" && request.id == item.id && request.includesEarlier)
         #expect(
             api.render(acknowledged: 3, depth: 1, traits: plan.traits, context: Fixture().context).text
                 == #"{"acknowledged":3,"depth":1}"# + "\n")

@@ -248,7 +248,7 @@ extension Transaction.Step {
                         $0.lexicographicallyPrecedes($1)
                     }
                     read.append(keys.prefix(limit).map { string($0) }.joined(separator: ","))
-                case .transaction, .enqueue, .acknowledge, .topic, .leasedPut: break
+                case .transaction, .enqueue, .acknowledge, .topic, .participant, .leasedPut: break
                 }
             }
             revision = before.revision + (isChanged ? 1 : 0)

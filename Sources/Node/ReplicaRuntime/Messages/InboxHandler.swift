@@ -170,6 +170,8 @@ final class InboxHandler: EnvironmentAccess {
         var response: Response = responder.api.render(
             inbox: items, depth: reader.depth(of: name), traits: read.plan.traits,
             context: core.responseContext())
+        let warning: String? =
+            warning ?? reader.otherHolder(of: name).map { "\($0) is unreachable, and may have more messages" }
         if let warning { response.setField("Parley-Warning", warning) }
         responder.send(read.handle, response)
     }

@@ -62,6 +62,7 @@ final class InboxReader: EnvironmentAccess {
     private let delegates: ReplicaDelegates
     private let submitter: CommandSubmitter
     private let clocks: ClockService
+    private let tracer: RequestTracer
     private let quorum: QuorumMonitor
     private let responder: Responder
     /// How often this node has shown the messages that were not consumed, by a hash of inbox and ID.
@@ -69,7 +70,7 @@ final class InboxReader: EnvironmentAccess {
 
     init(services: RequestServices) {
         (environment, core, delegates) = (services.environment, services.core, services.delegates)
-        (submitter, clocks) = (services.submitter, services.clocks)
+        (submitter, clocks, tracer) = (services.submitter, services.clocks, services.tracer)
         (quorum, responder) = (services.quorum, services.responder)
     }
 
@@ -84,13 +85,18 @@ final class InboxReader: EnvironmentAccess {
 
     /// Every node serves an inbox, unless its home is running and may have messages from links.
     func location(of name: String) -> ParticipantLocation {
-        guard let home = recipient(name).isNode ? name : core.keyspace.participant(name)?.home else {
-            return .unknown
-        }
-        guard home != configuration.name, usesLinks(name), let member = memberList.member(named: home),
+        guard core.keyspace.exists(recipient(name)) else { return .unknown }
+        guard let home = otherHolder(of: name), let member = memberList.member(named: home),
             !quorum.unreachableMembers.contains(member.id)
         else { return .local }
         return .remote(node: member.name, url: member.clientURL)
+    }
+
+    /// The name of the inbox's home, if that is another node and may have messages from links.
+    func otherHolder(of name: String) -> String? {
+        guard usesLinks(name) else { return nil }
+        let home: String? = recipient(name).isNode ? name : core.keyspace.participant(name)?.home
+        return home == configuration.name ? nil : home
     }
 
     func depth(of name: String) -> Int {
@@ -150,9 +156,11 @@ final class InboxReader: EnvironmentAccess {
     func show(_ batch: InboxBatch, _ query: InboxQuery) -> [InboxItem] {
         var items: [InboxItem] = batch.items
         var observed: UInt64?
-        for item in items where item.order != nil && item.stamp.lamport != observed {
-            clocks.merge(item.stamp)
-            observed = item.stamp.lamport
+        for index in items.indices where items[index].order != nil {
+            tracer.logDelivery(of: &items[index])
+            // The messages of one command share their stamp.
+            let stamp: Stamp = items[index].stamp
+            if exchange(&observed, with: stamp.lamport) != stamp.lamport { clocks.merge(stamp) }
         }
         if query.consumes, attempts.isEmpty { return items }
         if attempts.count + items.count > Self.maxCountedAttempts { attempts.removeAll() }

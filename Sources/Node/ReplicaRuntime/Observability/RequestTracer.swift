@@ -1,10 +1,10 @@
-import API
+package import API
 import HTTP
 package import NodeServices
 import NodeSettings
 import Platform
 package import Primitives
-package import Replication
+import Replication
 
 /// Creates this node's spans for requests that carry a W3C trace context, and logs them.
 package final class RequestTracer: LoopComponent {
@@ -37,15 +37,13 @@ package final class RequestTracer: LoopComponent {
     /// Marks a request as deliberately waiting, such as a long poll, so that it is not logged as slow.
     func markParked(_ handle: RequestHandle) { traced[handle]?.isHeld = true }
 
-    /// Logs the delivery of a traced message, and returns the message with this node's span.
-    package func logDelivery(of message: InboxMessage) -> InboxMessage {
-        guard let trace = message.trace else { return message }
-        var message = message
+    /// Logs the delivery of a traced message, and gives the message this node's span.
+    package func logDelivery(of item: inout InboxItem) {
+        guard let trace = item.trace else { return }
         let span = trace.child(nextSpanID())
-        message.trace = span
-        let kind = TraceEvent.Kind.delivered(from: message.sender, channel: message.channel)
-        report(.request(TraceEvent(kind: kind, trace: span, parent: trace.span, requestID: "\(message.id)")))
-        return message
+        item.trace = span
+        let kind = TraceEvent.Kind.delivered(from: item.from, channel: item.channel)
+        report(.request(TraceEvent(kind: kind, trace: span, parent: trace.span, requestID: "\(item.id)")))
     }
 
     /// The minimum time between warnings about traced requests, so that clients cannot flood the log.

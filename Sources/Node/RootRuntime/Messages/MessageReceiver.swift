@@ -49,7 +49,6 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
     func deliver(
         _ message: InboxMessage, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil, mayRepeat: Bool = false
     ) {
-        let message = tracer.logDelivery(of: message)
         let name = message.recipient.isEmpty ? configuration.name : message.recipient
         let isHere = directory.home(of: name) == memberList.localID
         if isHere, put(message, stamp, into: name, from: origin, mayRepeat: mayRepeat, wasAccepted: true) {
@@ -67,6 +66,7 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
         var item = InboxItem(id: content.id, time: wall)
         (item.from, item.channel, item.body) = (content.sender, content.channel, content.body)
         (item.trace, item.stamp) = (content.trace, stamp)
+        if wasAccepted { tracer.logDelivery(of: &item) }
         item.isDuplicate = mayRepeat && inboxes[name].messages.contains { $0.item.id == content.id }
         var message = LinkInbox.Message(item, after: core.keyspace.lastOffset)
         (message.origin, message.isBroadcast) = (origin, content.recipient.isEmpty)
