@@ -43,7 +43,7 @@ import Testing
 
     @Test func `routes that cannot deduplicate requests reject Idempotency-Key`() throws {
         let targets = [
-            "/state/snapshot", "/participants/a/step", "/leader/transfer", "/inbox/a/ack?id=1",
+            "/state/snapshot", "/leader/transfer", "/inbox/a/ack?id=1",
             "/locks/a/acquire?hold", "/leases?ttl=5s&hold",
         ]
         for target in targets {

@@ -215,7 +215,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         check(Limits.taskReportBytes) {
             .act(FailPart(job, part: 0, token: 1, reason: bytes($0), isFinal: true))
         }
-        check(Limits.inboxMessages) {
+        check(3 * Limits.inboxMessages) {
             .act(AcknowledgeInbox(inbox: "p", Array(repeating: 1, count: $0)))
         }
     }

@@ -21,7 +21,7 @@ extension MessageRecipient {
 }
 
 extension TimedStore {
-    mutating func register(_ name: String, for timeToLive: Int64 = 1_000_000_000) {
+    mutating func enroll(_ name: String, for timeToLive: Int64 = 1_000_000_000) {
         apply(.act(RegisterParticipant(name: name, home: "n1", moves: false, timeToLive: timeToLive)))
     }
 
@@ -67,7 +67,7 @@ private let day: Int64 = 86_400_000
 @Suite struct ReplicatedInboxTests {
     private var store = TimedStore()
 
-    init() { for name in ["a", "b"] { store.register(name, for: 100 * day) } }
+    init() { for name in ["a", "b"] { store.enroll(name, for: 100 * day) } }
 
     @Test mutating func `a message without a ttl stays until it is consumed`() {
         store.post("x", to: "a")
@@ -105,13 +105,13 @@ private let day: Int64 = 86_400_000
 
     @Test mutating func `inbox and state outlast the lease by a week, but not a removal`() {
         for name in ["c", "d", "e"] {
-            store.register(name, for: 1_000)
+            store.enroll(name, for: 1_000)
             store.step(name, state: "1")
             store.post("x", to: name)
         }
         store.post("expiring", to: "d", ttl: 9 * day)
         store.advance(6 * day)
-        store.register("c", for: 100 * day)
+        store.enroll("c", for: 100 * day)
         store.apply(.act(RemoveParticipant(name: "e")))
         #expect(store.keyspace.inbox("e") == nil)
         store.advance(2 * day)
@@ -205,7 +205,7 @@ private let day: Int64 = 86_400_000
 
     @Test func `level 6 keeps the messages of level 5 with their order and expiry`() throws {
         var store = TimedStore(level: .oldestServed)
-        store.register("a")
+        store.enroll("a")
         for (text, ttl) in [("long", day), ("short", 1_000)] {
             let message = OutgoingMessage(Array(text.utf8), to: ["a", "n1"], ttl: ttl)
             store.apply(.act(SendLoggedMessage(message, context: [1, 2])))

@@ -41,8 +41,8 @@ extension TimedStore {
 @Suite struct `Logged messages` {
     @Test func `messages stay in the inbox in log order until they are acknowledged`() throws {
         var store = TimedStore()
-        store.register("a")
-        store.register("b")
+        store.enroll("a")
+        store.enroll("b")
         let id = store.nextRequest()
         let first = store.send("1", to: ["a", "b"], id: id)
         _ = store.send("2", to: ["a"])
@@ -80,7 +80,7 @@ extension TimedStore {
 
     @Test func `each recipient is checked separately, and unknown recipients get no message`() {
         var store = TimedStore()
-        store.register("a")
+        store.enroll("a")
         let mixed = store.send("x", to: ["nobody", "a", "n2"])
         #expect(mixed?.first == .unknown && mixed?.count == 3)
         #expect(
@@ -95,12 +95,12 @@ extension TimedStore {
 
     @Test func `messages outlive the participant's lease and expire by their own TTL`() {
         var store = TimedStore()
-        store.register("a", for: 1_000)
+        store.enroll("a", for: 1_000)
         _ = store.send("long", to: ["a"], for: 10_000)
         _ = store.send("short", to: ["a"], for: 3_000)
         store.advance(2_000)
         #expect(store.keyspace.participant("a") == nil && store.bodies(in: "a") == ["long", "short"])
-        store.register("a")
+        store.enroll("a")
         store.ended = []
         store.advance(1_100)
         #expect(store.bodies(in: "a") == ["long"])
@@ -112,7 +112,7 @@ extension TimedStore {
 
     @Test func `a message may wait for 30 days`() {
         var store = TimedStore()
-        store.register("a")
+        store.enroll("a")
         _ = store.send("long", to: ["a"], for: Limits.messageMilliseconds)
         store.advance(Limits.messageMilliseconds - 1)
         #expect(store.bodies(in: "a") == ["long"])
@@ -122,7 +122,7 @@ extension TimedStore {
 
     @Test func `a wall-clock jump neither expires nor extends a message`() {
         var store = TimedStore()
-        store.register("a")
+        store.enroll("a")
         _ = store.send("long", to: ["a"], for: 10_000)
         _ = store.send("short", to: ["a"], for: 1_000)
         // The log time jumps an hour ahead and then stays there for an hour.
@@ -139,8 +139,8 @@ extension TimedStore {
 
     @Test func `a full inbox rejects messages until some are acknowledged`() {
         var store = TimedStore()
-        store.register("a")
-        store.register("b")
+        store.enroll("a")
+        store.enroll("b")
         let big = String(repeating: "x", count: 1 << 20)
         for _ in 0..<15 { _ = store.send(big, to: ["a"]) }
         let full = OutgoingMessage(Array(big.utf8), to: ["a"])
@@ -170,7 +170,7 @@ extension TimedStore {
         var random = TestRandom(seed: UInt64(seed))
         var store = TimedStore(level: seed % 2 == 0 ? .newest : .oldestServed)
         let names = ["a", "b", "n1"]
-        for name in names.dropLast() { store.register(name) }
+        for name in names.dropLast() { store.enroll(name) }
         var model: [String: [Kept]] = [:]
         var sent = 0
         for _ in 0..<600 {

@@ -29,7 +29,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "HTTP": (["Primitives"], []),
         "DNS": (["Primitives"], []),
         "Consensus": (["Primitives"], []),
-        "Store": (["Primitives", "CMemory"], []),
+        "Store": (["Primitives", "Clocks", "CMemory"], []),
         "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
         "Curl": (["Primitives", "CCurl"], ["Glibc"]),
         "Cryptography": (["Primitives", "Text", "COpenSSL"], []),

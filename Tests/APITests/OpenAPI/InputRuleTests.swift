@@ -123,8 +123,10 @@ import Testing
             let isValid = meaning(route.method, target, body).error == nil
             for field in try fields(of: body, schema, at: "", { $0 }) {
                 let omitted = meaning(route.method, target, field.setting(nil))
+                // A participant's state can be null.
                 #expect(
-                    meaning(route.method, target, field.setting(.null)) == omitted,
+                    meaning(route.method, target, field.setting(.null)) == omitted
+                        || route.name == "stepParticipant" && field.path == "state",
                     "\(route.name) \(field.path)")
                 guard field.isTyped, isValid else { continue }
                 let error = meaning(route.method, target, field.setting(.double(-1.5))).error ?? ""

@@ -29,8 +29,8 @@ package final class LinkLayer {
 
     /// An event for the users of the links.
     package enum Event {
-        /// A broadcast or a reassembled message from a peer. It may be a duplicate, unless its delivery guarantee excludes
-        /// that.
+        /// A broadcast or a reassembled message from a peer. It may be a duplicate, unless its delivery
+        /// guarantee excludes that.
         case message([UInt8], from: NodeID, mayRepeat: Bool)
         /// The IDs of this node's messages that were consumed from a peer's inbox.
         case receipt(ArraySlice<UInt8>, from: NodeID)

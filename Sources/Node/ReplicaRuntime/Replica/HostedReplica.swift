@@ -47,7 +47,7 @@ package final class HostedReplica: LoopComponent {
     let coordination: CoordinationHandler
     let imports: ImportHandler
     let inboxes: InboxHandler
-    let messages: MessageTracker
+    var messages: MessageTracker { writes.messages }
     package let writes: WriteHandler
     package let transitions: TransitionRecorder
     let leadership: LeadershipHandler
@@ -81,14 +81,13 @@ package final class HostedReplica: LoopComponent {
             renewer: waiterRenewer)
         imports = ImportHandler(services: services)
         inboxes = InboxHandler(services: services, longPolls: longPolls, streamer: streamer)
-        messages = MessageTracker(services: services, longPolls: longPolls)
         heartbeats = HeartbeatHandler(core: services.core, permissions: services.permissions)
         health = HealthMonitor(
             core: services.core, submitter: services.submitter, metrics: services.metrics,
             doctor: services.doctor, mailbox: services.queues.mailbox, probes: services.shared.probes)
         writes = WriteHandler(
             services: services, deferred: deferred, coordination: coordination,
-            heartbeats: heartbeats, messages: messages)
+            heartbeats: heartbeats, messages: MessageTracker(services: services, longPolls: longPolls))
         transitions = TransitionRecorder(services: services, streamer: streamer)
         leadership = LeadershipHandler(
             services: services, peerSender: network.peerSender, longPolls: longPolls, transitions: transitions

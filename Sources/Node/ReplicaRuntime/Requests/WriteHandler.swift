@@ -17,7 +17,7 @@ package final class WriteHandler: LoopComponent {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
-    private let messages: MessageTracker
+    let messages: MessageTracker
     private let quorum: QuorumMonitor
     private let buffers: ResponseBuffers
     private let responder: Responder

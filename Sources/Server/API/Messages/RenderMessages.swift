@@ -68,7 +68,7 @@ extension HTTPAPI {
             json.field("delivery", record.delivery.rawValue)
             json.field("ordering", record.ordering.rawValue)
             json.field("sent", record.sent.rfc3339)
-            if let until = record.until { json.field("until", until.rfc3339) }
+            json.field("until", record.until?.rfc3339 ?? "9999-12-31T23:59:59.999Z")
             Self.write(clocksOf: record, to: &json)
             if let key = record.idempotencyKey?.key { json.field("key", key) }
             Self.write(record.recipients, to: &json)

@@ -80,8 +80,7 @@ final class BankWorkload: Workload {
         account.received[payer, default: 0] += 1
         try Invariant.inbox.require(
             fields.count == 2 && fields[0] == account.received[payer],
-            "\(account.name) gets \(fields) from \(payer) as its payment \(account.received[payer, default: 0])"
-        )
+            "\(account.name) gets \(fields) from \(payer) out of order")
         account.balance += fields[1]
         account.lamport = max(account.lamport, item["lamport"]?.integer ?? .max)
     }
