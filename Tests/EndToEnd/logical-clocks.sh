@@ -29,14 +29,6 @@ for stamp in '{"lamport":1}' '{"vector":{"client":9}}' "{\"lamport\":5000000000,
     restart KILL
     same "a crash keeps the order after $stamp" "before before before" "$(order "$before" "$(tick 1)")"
 done
-same "and the exact counts of other processes" "9 3" "$(tick 1 | jq -r '"\(.vector.client) \(.vector.new)"')"
-observe 1 '{"vector":{"client":50}}' >/dev/null
-before=$(tick 1)
-end KILL 1
-rm "$WORK/n1/clocks.recent"
-start 1
-wait_ready
-same "a crash that loses unsynced data keeps the order" "before before before" "$(order "$before" "$(tick 1)")"
 
 before=$(get "$(url 1)/clock" | jq .lamport)
 same "a count that leaves no space is rejected" 422 "$(status "$(url 1)/clock/observe" --json '{"lamport":9007199254740990}')"

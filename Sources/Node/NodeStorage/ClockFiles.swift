@@ -3,12 +3,9 @@ package import Primitives
 import Synchronization
 package import Workers
 
-/// Stores the high-water marks of a node's logical clocks in the files `clocks.0` to `clocks.2`.
+/// Stores the high-water marks of a node's logical clocks in the files `clocks.0` and `clocks.1`.
 ///
-/// The valid record with the highest generation counts. Three files let a worker and the event loop write at
-/// the same time without a lock, while a torn write leaves the last record intact.
-///
-/// `clocks.recent` is never synced, so it counts only until the machine restarts.
+/// The valid record with the higher generation counts, so a torn write leaves the last one intact.
 package final class ClockFiles<Marks: Sendable> {
     private final class BackgroundWrite: Sendable {
         let state: Atomic<WriteState> = Atomic(.queued)
@@ -22,23 +19,16 @@ package final class ClockFiles<Marks: Sendable> {
 
     private struct Record: Sendable {
         let generation: UInt64
-        let slot: Int
         let marks: Marks
     }
 
     private let directory: String
     private let pool: WorkerPool
     private let encode: @Sendable (Marks, inout ByteWriter) -> Void
-    private let bootID: [UInt8]? = try? Files.open("/proc/sys/kernel/random/boot_id", .read)
-        .read(at: 0, count: 36)
-    private var generation: UInt64 = 0
     private var stored: Record?
     private var pending: (record: Record, write: BackgroundWrite)?
-    /// The marks of the last write, which may not have finished.
-    package private(set) var latest: Marks?
-
-    /// The last argument of an earlier process's ``writeRecent(_:)``, unless the machine has restarted since.
-    package private(set) var recent: Marks?
+    /// Whether the last write has failed.
+    package private(set) var hasFailed: Bool = false
 
     /// Reads the files. Missing and damaged ones are ignored.
     package init(
@@ -46,24 +36,11 @@ package final class ClockFiles<Marks: Sendable> {
         decode: (inout ByteReader) throws -> Marks
     ) {
         (self.directory, self.pool, self.encode) = (directory, pool, encode)
-        for slot in slots {
-            let record: Record? = file(slot).read(upTo: maxRecordBytes) {
-                Record(generation: try $0.varint(), slot: slot, marks: try decode(&$0))
+        for generation: UInt64 in 0...1 {
+            let record: Record? = file(for: generation).read(upTo: maxRecordBytes) {
+                Record(generation: try $0.varint(), marks: try decode(&$0))
             }
-            if let record, record.generation > generation {
-                (stored, generation) = (record, record.generation)
-            }
-        }
-        recent = recentFile.read(upTo: maxRecordBytes) { reader -> Marks? in
-            try Array(reader.sized()) == bootID && bootID != [] ? try decode(&reader) : nil
-        }.flatMap { $0 }
-    }
-
-    /// Writes values to the page cache, where they survive a crash of the process.
-    package func writeRecent(_ values: Marks) {
-        try? recentFile.write(isDurable: false) { writer in
-            writer.sized(bootID ?? [])
-            encode(values, &writer)
+            if let record, record.generation > stored?.generation ?? 0 { stored = record }
         }
     }
 
@@ -71,21 +48,24 @@ package final class ClockFiles<Marks: Sendable> {
     package func durable() -> Marks? {
         if let (record, write) = pending {
             let state: WriteState = write.state.load(ordering: .sequentiallyConsistent)
-            if state == .written, record.generation > stored?.generation ?? 0 { stored = record }
-            if state == .written || state == .failed { pending = nil }
+            if state == .written { stored = record }
+            if state == .written || state == .failed { (pending, hasFailed) = (nil, state == .failed) }
         }
         return stored?.marks
     }
 
-    /// Writes marks and waits for the disk. After an error they count as durable, so that a full disk is not
-    /// tried again for every event.
+    /// Writes marks and waits for the disk, which no running event loop may do.
     package func write(_ marks: Marks) throws {
-        let record: Record = nextRecord(marks)
-        stored = record
-        try file(record.slot).write(isDurable: true) { writer in
-            writer.varint(record.generation)
-            encode(marks, &writer)
+        // An unfinished write could overwrite this record, or that of the next process.
+        if let write = pending?.write, !write.leaveQueue(for: .failed) {
+            while write.state.load(ordering: .sequentiallyConsistent) == .writing {
+                CurrentThread.sleep(for: .milliseconds(1))
+            }
         }
+        _ = durable()
+        let record: Record = nextRecord(marks)
+        try writer(of: record)()
+        stored = record
     }
 
     /// Has a worker write marks, unless it is still busy with earlier ones.
@@ -93,41 +73,32 @@ package final class ClockFiles<Marks: Sendable> {
         guard pending == nil else { return }
         let (record, write): (Record, BackgroundWrite) = (nextRecord(marks()), BackgroundWrite())
         pending = (record, write)
-        pool.run { [file = file(record.slot), encode] in
+        pool.run { [perform = writer(of: record)] in
             guard write.leaveQueue(for: .writing) else { return }
-            let result: Void? = try? file.write(isDurable: true) { writer in
+            write.state.store((try? perform()) == nil ? .failed : .written, ordering: .sequentiallyConsistent)
+        }
+    }
+
+    private func writer(of record: Record) -> @Sendable () throws -> Void {
+        { [file = file(for: record.generation), encode] in
+            try file.write(isDurable: true) { writer in
                 writer.varint(record.generation)
                 encode(record.marks, &writer)
             }
-            write.state.store(result == nil ? .failed : .written, ordering: .sequentiallyConsistent)
         }
-    }
-
-    /// Cancels the background write or waits for it, so that it cannot overwrite a successor's record.
-    package func finishBackgroundWrite() {
-        guard let write = pending?.write else { return }
-        _ = write.leaveQueue(for: .failed)
-        while write.state.load(ordering: .sequentiallyConsistent) == .writing {
-            CurrentThread.sleep(for: .milliseconds(1))
-        }
-        _ = durable()
     }
 
     private func nextRecord(_ marks: Marks) -> Record {
-        generation += 1
-        latest = marks
-        let slot: Int = slots.first { $0 != stored?.slot && $0 != pending?.record.slot } ?? 0
-        return Record(generation: generation, slot: slot, marks: marks)
+        Record(generation: (stored?.generation ?? 0) + 1, marks: marks)
     }
 
-    private var recentFile: RecordFile { RecordFile(directory: directory, name: "clocks.recent") }
-
-    private func file(_ slot: Int) -> RecordFile { RecordFile(directory: directory, name: "clocks.\(slot)") }
+    private func file(for generation: UInt64) -> RecordFile {
+        RecordFile(directory: directory, name: "clocks.\(generation % 2)")
+    }
 }
 
 private enum WriteState: UInt8, AtomicRepresentable {
     case queued, writing, written, failed
 }
 
-private let slots: Range<Int> = 0..<3
 private let maxRecordBytes: Int = 1 << 20

@@ -1,5 +1,6 @@
 package import API
 import Admission
+import HTTP
 package import NodeServices
 import NodeSettings
 import Primitives
@@ -85,7 +86,8 @@ package final class NodeQueryHandler: EnvironmentAccess {
         case .gossip, .detector: status.gossip = datagrams.state.status(memberList, at: now)
         default: break
         }
-        responder.send(
-            handle, responder.api.render(local: plan, status: status, context: core.responseContext()))
+        let response = responder.api.render(local: plan, status: status, context: core.responseContext())
+        guard case .clock = plan.view else { return responder.send(handle, response) }
+        clocks.afterStoring { [responder] in responder.send(handle, response) }
     }
 }

@@ -207,8 +207,6 @@ int open(const char *path, int flags, ...) {
     if (strstr(path, "self/schedstat")) return open_scheduler_statistics();
     // The statistics of the host's cgroups vary in length, which would change the heap.
     if (strcmp(path, "/proc/self/cgroup") == 0) path = "/dev/null";
-    // A simulated crash loses unsynced data although the real machine has not restarted.
-    if (strcmp(path, "/proc/sys/kernel/random/boot_id") == 0) path = "/dev/null";
     record_access("open", path);
     bool is_new = flags & O_CREAT && REAL(access)(path, F_OK) != 0;
     va_list list;

@@ -11,6 +11,9 @@ import Wire
 
 /// Keeps the process's logical clocks, and corrects the wall clock when the cluster finds it wrong.
 package final class ClockService: LoopComponent {
+    private static let maxAwaiting: Int = 1_000
+    private static let maxMarkWait: Instant.TimeAmount = .seconds(1)
+
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let node: any ProcessView
@@ -18,8 +21,10 @@ package final class ClockService: LoopComponent {
     private var logical: ProcessClocks
     /// The clocks' high-water marks; nil in the replica of a namespace.
     private let files: ClockFiles<ClockMarks>?
-    /// Whether the vector may have entries of other processes that `files` lacks.
-    private var hasMergedVector: Bool = true
+    /// The responses that wait for marks that cover their timestamps, but no longer than until a deadline.
+    private var awaitingMarks: [(deadline: Instant, respond: () -> Void)] = []
+    /// When to look at the marks again; never while they cover the clocks.
+    private var nextMarkCheck: Instant = .never
     /// Monitors and corrects the wall clock.
     package let wallClock = ClockMonitor()
     /// The requests in flight that carried a hybrid logical clock timestamp.
@@ -36,17 +41,17 @@ package final class ClockService: LoopComponent {
             : ClockFiles(
                 in: environment.configuration.dataDirectory, pool: shared.workers.maintenance,
                 encode: { $0.encode(into: &$1) }, decode: { try ClockMarks(from: &$0) })
-        if var marks = files?.durable() {
-            if let recent = files?.recent { marks.narrow(to: recent, except: logical.name) }
-            logical.restore(marks, at: wall)
-        }
+        if let marks = files?.durable() { logical.restore(marks, at: wall) }
         // Advance the logical clocks once, because startup counts as the first event.
-        tick()
+        logical.tick(at: wall)
+        // After a failure, the background writes go on trying.
+        try? files?.write(ClockMarks(reserving: logical, after: files?.durable(), at: wall))
     }
 
     package func register(with scheduler: TurnScheduler) {
         scheduler.onRequestClosed { [self] in timestamped.remove($0) }
-        if files != nil { scheduler.on(.flush) { [self] in storeMergedVector() } }
+        scheduler.addDeadline { [self] in nextMarkCheck }
+        scheduler.on(.timers) { [self] in if nextMarkCheck <= now { checkMarks() } }
     }
 
     /// Sets the environment's wall-clock times at the start of an event loop iteration.
@@ -61,7 +66,6 @@ package final class ClockService: LoopComponent {
 
     package func tick() {
         logical.tick(at: wall)
-        storeMergedVector()
         reserve()
     }
 
@@ -70,7 +74,7 @@ package final class ClockService: LoopComponent {
     /// Merges a client's timestamps into this node's clocks, or rejects all of them.
     package func observe(_ stamp: Stamp) throws(ClockError) {
         try logical.observe(stamp, at: wall)
-        didMerge(stamp)
+        reserve()
     }
 
     /// Merges each of a peer's timestamps into this node's clocks, and records if one of them is wrong.
@@ -78,41 +82,47 @@ package final class ClockService: LoopComponent {
         if let error = logical.merge(stamp, at: wall) {
             wallClock.recordRejection(error, of: name(of: peer), at: now)
         }
-        didMerge(stamp)
+        reserve()
     }
 
     /// Merges each of a node's timestamps into this node's clocks, and ignores those that are wrong.
     package func merge(_ stamp: Stamp) {
         _ = logical.merge(stamp, at: wall)
-        didMerge(stamp)
+        reserve()
     }
 
     /// Replaces the high-water marks by the clocks' exact values, when the node stops.
     package func storeFinalValues() {
-        files?.finishBackgroundWrite()
         try? files?.write(ClockMarks(exactly: logical))
     }
 
-    private func didMerge(_ stamp: Stamp) {
-        if stamp.vector != nil { hasMergedVector = true }
-        reserve()
+    /// Calls `respond` once a crash cannot set the clocks back behind their current values.
+    package func afterStoring(_ respond: @escaping () -> Void) {
+        guard nextMarkCheck < .never, files?.hasFailed == false, awaitingMarks.count < Self.maxAwaiting else {
+            return respond()
+        }
+        awaitingMarks.append((now + Self.maxMarkWait, respond))
+        nextMarkCheck = min(nextMarkCheck, now + .milliseconds(1))
     }
 
-    /// Runs before a timestamp leaves the process. The merges of one turn share a write.
-    private func storeMergedVector() {
-        if exchange(&hasMergedVector, with: false) { files?.writeRecent(ClockMarks(exactly: logical)) }
-    }
-
-    /// Keeps the stored marks ahead of the clocks. Waits for the disk only if a clock has jumped past them.
+    /// Keeps the stored marks ahead of the clocks, which pass them only in a jump.
     private func reserve() {
-        guard let files else { return }
-        func marks() -> ClockMarks { ClockMarks(reserving: logical, after: files.latest, at: wall) }
-        if files.durable()?.covers(logical, at: wall) != true {
-            do { try files.write(marks()) } catch {
-                report(.warning("cannot store the logical clocks, so a restart may set them back: \(error)"))
-            }
-        } else if files.latest?.needsRenewal(for: logical, at: wall) != false {
-            files.writeInBackground(marks())
+        guard let files, nextMarkCheck == .never else { return }
+        let marks: ClockMarks? = files.durable()
+        let isCovered: Bool = marks?.covers(logical, at: wall) == true
+        if !isCovered || marks?.needsRenewal(for: logical, at: wall) == true {
+            files.writeInBackground(ClockMarks(reserving: logical, after: marks, at: wall))
+        }
+        guard !isCovered || files.hasFailed else { return }
+        nextMarkCheck = now + (files.hasFailed ? .seconds(1) : .milliseconds(awaitingMarks.isEmpty ? 20 : 1))
+    }
+
+    private func checkMarks() {
+        nextMarkCheck = .never
+        reserve()
+        let isOver: Bool = nextMarkCheck == .never || files?.hasFailed == true
+        while let first = awaitingMarks.first, isOver || first.deadline <= now {
+            awaitingMarks.removeFirst().respond()
         }
     }
 
