@@ -44,6 +44,10 @@ import Testing
         #expect(immediate(.post, "/participants/a/step", body: body)?.code == code)
     }
 
+    @Test func `a repeated prefix names the inbox that is authorized`() {
+        #expect(HTTPAPI.inbox("node:node:b") == "b")
+    }
+
     @Test mutating func `a global snapshot has the states and the unconsumed messages`() throws {
         _ = try fixture.answer(
             .post, "/participants/a/step", body: #"{"state":1,"send":[{"to":"b","body":"5"}]}"#)
@@ -63,7 +67,7 @@ import Testing
         let whole = try snapshot()
         #expect(whole["complete"]?.bool == true && whole["states"]?["a"]?["state"]?.integer == 1)
         #expect(whole["states"]?.members?.map(\.name) == ["a", "b", "n1", "n2", "n3"])
-        #expect(whole["channels"]?.members?.map(\.name) == ["a->b", "n2->n1", "n2->n2", "n2->n3"])
+        #expect(whole["channels"]?.members?.map(\.name) == ["a->b"])
         #expect(whole["channels"]?["a->b"]?[0]?["body"]?.string == "5")
         fixture.apply(
             .act(ReportLinkMessages { ($0.inbox, $0.home, $0.process, $0.isHolding) = ("b", "n2", 1, true) }))

@@ -94,6 +94,22 @@ done
 same "inbox and state have survived" "9 8" "$(call 2 /inbox/b | bodies) $(call 2 /participants/a/state | jq .state)"
 same "so have the nodes' cursors in the atomic broadcasts" "read unread|unread" "$(call 2 /inbox/n2 | bodies)|$(call 3 /inbox/n3 | bodies)"
 
+# Messages from links.
+call 2 '/participants/%C3%A9?ttl=1h' -X PUT >/dev/null
+call 2 '/participants/e%CC%81?ttl=1h' -X PUT >/dev/null
+call 2 '/messages?delivery=reliable' --json '{"to":"\u00e9","body":"composed"}' >/dev/null
+same "names that differ only in their Unicode form have separate inboxes" "composed|" \
+    "$(call 2 '/inbox/%C3%A9?wait=5s' | bodies)|$(call 2 '/inbox/e%CC%81' | bodies)"
+call 2 '/participants/away?ttl=1h' -X PUT >/dev/null
+end KILL 2
+call 1 '/messages/away?delivery=reliable&ttl=1s&channel=orders' -d lost >/dev/null
+same "a message that does not reach the home leaves a gap" gap \
+    "$(call 3 '/inbox/away?channel=pings&ack=auto&wait=20s&timeout=20s' | bodies)"
+same "for each channel" gap "$(call 1 '/inbox/away?channel=orders&wait=20s' | bodies)"
+same "but once" "" "$(call 1 '/inbox/away?channel=pings' | bodies)"
+start 2 "${options[@]}"
+await_ready 1 2 3
+
 # A node that is cut off shows no message that the others have consumed.
 call 2 '/faults/partition?ttl=1m' --json '{"groups":[["n1"],["n2","n3"]]}' >/dev/null
 is_consumed() { call 2 '/inbox/b?ack=auto' | json_holds '.depth == 0'; }

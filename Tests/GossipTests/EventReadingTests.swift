@@ -65,6 +65,14 @@ import Testing
         #expect(cursor.description == "e2-5-2.3-5-1")
     }
 
+    @Test mutating func `a process that only the reader knows is a gap`() throws {
+        try node.receive("2-5-1")
+        _ = node.read(&cursor)
+        var restarted: Node = Node()
+        try restarted.receive("2-6-1")
+        #expect(restarted.read(&cursor) == ["gap", "2-6-1"] && restarted.read(&cursor).isEmpty)
+    }
+
     @Test mutating func `an eviction is a gap only for the readers that lose an event`() throws {
         try node.receive("2-5-1")
         #expect(node.read(&cursor) == ["2-5-1"])

@@ -197,10 +197,42 @@ private let day: Int64 = 86_400_000
         #expect(store.unread(in: "a").isEmpty)
         report(2, isHolding: true)
         #expect(store.bodies(in: "a") == ["gap"])
+        let first = store.keyspace.lastOffset
         store.apply(.act(RegisterParticipant(name: "a", home: "n2", moves: true, timeToLive: day)))
         report(2, isHolding: true)
-        #expect(
-            store.bodies(in: "a", on: "any") == ["gap", "gap"] && store.keyspace.inbox("a")?.linkProcess == 0)
+        #expect(store.unread(in: "a", on: "any").first?.offset ?? 0 > first)
+        #expect(store.bodies(in: "a") == ["gap"] && store.keyspace.inbox("a")?.linkProcess == 0)
+    }
+
+    @Test mutating func `the reader of a channel leaves a gap to the other readers`() throws {
+        func consume(by channel: String) {
+            let all = AcknowledgeInbox(inbox: "a", store.unread(in: "a", on: channel).map(\.offset))
+            store.apply(.act(AcknowledgeChannel { ($0.acknowledgement, $0.channel) = (all, channel) }))
+        }
+        for _ in 0..<3 {
+            store.apply(.act(ReportLostMessages { $0.inbox = "a" }))
+            store.post("x", to: "a")
+            #expect(store.bodies(in: "a", on: "c") == ["gap", "x"])
+            consume(by: "c")
+            #expect(store.bodies(in: "a", on: "c").isEmpty && store.bodies(in: "a", on: "other") == ["gap"])
+        }
+        #expect(try store.restore() && store.keyspace.inboxLags(limit: 9).isEmpty)
+        store.apply(.act(AcknowledgeInbox(inbox: "a", store.unread(in: "a").map(\.offset))))
+        #expect(store.inboxBytes == 0)
+    }
+
+    @Test mutating func `channels that differ only in their Unicode form are separate`() {
+        store.post([OutgoingMessage([0x78], to: ["a"], channel: "\u{e9}")])
+        #expect(store.bodies(in: "a", on: "\u{e9}") == ["x"] && store.bodies(in: "a", on: "e\u{301}").isEmpty)
+    }
+
+    @Test mutating func `a step is credited with the messages that it consumes`() throws {
+        store.post(String(repeating: "x", count: 60_000), to: "a")
+        var step = ParticipantStep()
+        (step.participant, step.messages) = (MessageRecipient(named: "a"), [OutgoingMessage([1], to: ["b"])])
+        #expect(step.growth(in: store.keyspace) > 0)
+        step.consumed = [try #require(store.unread(in: "a").first?.envelope?.id)]
+        #expect(step.growth(in: store.keyspace) < 0)
     }
 
     @Test func `level 6 keeps the messages of level 5 with their order and expiry`() throws {
@@ -211,7 +243,9 @@ private let day: Int64 = 86_400_000
             store.apply(.act(SendLoggedMessage(message, context: [1, 2])))
         }
         let before = store.unread(in: "a").map { [$0.envelope?.id.description, $0.envelope?.sender] }
+        let offsets = store.unread(in: "a").map(\.offset)
         store.apply(.agree(.newest))
+        #expect(store.unread(in: "a").map(\.offset) == offsets)
         #expect(store.unread(in: "a").map { [$0.envelope?.id.description, $0.envelope?.sender] } == before)
         #expect(try store.restore())
         store.advance(1_000)

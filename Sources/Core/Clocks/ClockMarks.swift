@@ -36,15 +36,6 @@ public struct ClockMarks: Equatable, Sendable {
         isExact = false
     }
 
-    /// Replaces the reserves of other processes' entries by their `exact` values, so that the vector claims
-    /// no events that it has not seen.
-    public mutating func narrow(to exact: ClockMarks, except name: String) {
-        guard !isExact else { return }
-        let own: UInt64? = vector[name]
-        vector = exact.vector
-        vector[name] = own
-    }
-
     /// Whether a process that restarts from these marks continues after the clocks' current values.
     public func covers(_ clocks: ProcessClocks, at wall: WallTime) -> Bool {
         !isExact && covers(clocks, spare: 0) && (clocks.hybrid <= hybrid || !clocks.isAhead(of: wall))

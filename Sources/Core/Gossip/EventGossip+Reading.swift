@@ -99,7 +99,15 @@ extension EventGossip {
         }
         guard !page.cursor.isStarting else { return }
         for record in records where page.cursor.counters[record.stream] == nil {
-            guard horizon(of: record.stream.origin) == record.stream else { continue }
+            // After a restart of all nodes, only the reader knows the earlier process.
+            let followsUnknown: Bool = page.cursor.counters.keys.contains {
+                $0.origin == record.stream.origin && $0 < record.stream && recordIndex(of: $0) == nil
+            }
+            let isFirst: Bool =
+                records.first { $0.stream.origin == record.stream.origin }?.stream == record.stream
+            guard isFirst && followsUnknown || horizon(of: record.stream.origin) == record.stream else {
+                continue
+            }
             page.cursor.counters[record.stream] = 0
             page.appendGap(of: record.stream.origin)
         }

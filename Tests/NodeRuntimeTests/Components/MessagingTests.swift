@@ -48,7 +48,7 @@ import Wire
         let message = try #require(harness.services.inboxes["n1"].first(1, channel: nil).first).item
         #expect(message.body == Array("hello".utf8) && reader.depth(of: "n1") == 1)
         #expect(harness.services.outbox.record(message.id)?.isFinal == false)
-        #expect(receiver.consume(harness.services.inboxes["n1"].messages, from: "n1") == 1)
+        #expect(receiver.consume(harness.services.inboxes["n1"].messages, from: "n1", by: nil) == 1)
         #expect(reader.depth(of: "n1") == 0 && harness.services.outbox.record(message.id)?.isFinal == true)
     }
 

@@ -32,7 +32,7 @@ extension Transaction {
             case .put, .increment, .enqueue, .leasedPut: true
             case .delete, .deleteRange, .get, .list, .acknowledge: false
             case .topic(let step): step.storedBytes > 0
-            case .participant(let step): step.storedBytes > 0
+            case .participant(let step): step.storedBytes > 0 && step.consumed.isEmpty
             case .transaction(let nested): nested.consumesSpace
             }
         }
@@ -82,6 +82,7 @@ extension Keyspace {
         case .fenced(_, let operation): usesReserve(operation)
         case .coordinate(.conditional(_, let command)): usesReserve(.coordinate(command))
         case .coordinate(.act(let action)): action.value.usesReserve(in: self)
+        case .transaction(let transaction): transaction.participantStep?.growth(in: self) ?? 0 > 0
         // A cancellation stores a record. If a cache budget (a memory limit for such records) is set, the new
         // record evicts an older one, so the state does not grow.
         case .coordinate(.cancel): !coordination.budget.isSet

@@ -222,7 +222,7 @@ extension Keyspace {
             // scan.
             case .deleteRange, .get, .list, .transaction, .acknowledge: break
             case .topic(let step): growth.total += step.storedBytes
-            case .participant(let step): growth.total += step.storedBytes
+            case .participant(let step): growth.total += step.growth(in: self)
             case .enqueue(_, let message):
                 growth.total += message.body.count + RowFootprint.rowOverhead
                 growth.total += message.traceparent?.utf8.count ?? 0

@@ -1,4 +1,5 @@
 import Primitives
+import Store
 
 /// Messages that a node has accepted, and that may not have reached an inbox at a peer.
 package struct LinkGap: Equatable {
@@ -37,7 +38,7 @@ struct PendingGaps {
         var merged: LinkGap = gap
         if let earlier = unreported[gap.inbox] {
             merged.count += earlier.count
-            if earlier.channel != gap.channel { merged.channel = "" }
+            if !earlier.channel.hasSameBytes(as: gap.channel) { merged.channel = "" }
         }
         unreported[gap.inbox] = merged
     }

@@ -51,7 +51,7 @@ package struct LinkInbox {
             index -= 1
             let earlier: InboxItem = remove(at: index).item
             message.item.missed &+= earlier.missed
-            if earlier.channel != message.item.channel { message.item.channel = "" }
+            if !earlier.channel.hasSameBytes(as: message.item.channel) { message.item.channel = "" }
         }
         messages.insert(message, at: index)
         count(message, by: 1)
@@ -81,6 +81,15 @@ package struct LinkInbox {
         messages.removeSubrange(kept..<end)
         for message in removed { count(message, by: -1) }
         return removed
+    }
+
+    /// Hides a gap from the readers of one channel. It then stands for the earlier ones that were hidden.
+    fileprivate mutating func passGap(_ order: UInt64, by channel: String) -> Bool {
+        guard let index = messages.firstIndex(where: { $0.order == order }) else { return false }
+        messages[index].item.passedBy =
+            messages[index].item.passedBy.suffix(Limits.gapReaders - 1) + [channel]
+        _ = remove(messages[..<index].filter { !$0.item.passedBy.isEmpty }.map(\.order))
+        return true
     }
 
     private mutating func remove(at index: Int) -> Message {
@@ -123,7 +132,8 @@ package final class LinkInboxes {
         case absent = 2
     }
 
-    private var inboxes: [String: LinkInbox] = [:]
+    /// Keys of type `String` would join names that differ only in their Unicode form.
+    private var inboxes: [RowKey: LinkInbox] = [:]
     private var lastOrder: UInt64 = 0
     package let capacity: Int
     package private(set) var byteCount: Int = 0
@@ -133,9 +143,9 @@ package final class LinkInboxes {
     init(capacity: Int = LinkInboxes.byteLimit) { self.capacity = capacity }
 
     /// The names of the inboxes that have messages.
-    package var names: [String] { inboxes.keys.sorted() }
+    package var names: [String] { inboxes.keys.compactMap(\.inboxName).sorted() }
 
-    package subscript(name: String) -> LinkInbox { inboxes[name] ?? LinkInbox() }
+    package subscript(name: String) -> LinkInbox { inboxes[.inbox(name)] ?? LinkInbox() }
 
     /// Adds a message, for which broadcasts make room. Returns false if it does not fit. It then leaves a gap
     /// if `wasAccepted`, that is, if its sender has had a response already.
@@ -156,16 +166,23 @@ package final class LinkInboxes {
         onArrival(name)
     }
 
-    /// Removes those of the messages that are still there, and returns them. They must be in inbox order.
-    package func remove(_ messages: [LinkInbox.Message], from name: String) -> [LinkInbox.Message] {
-        modify(name) { $0.remove(messages.map(\.order)) }
+    /// Removes those of the messages that are still there, and returns them. They must be in inbox order. The
+    /// reader of one channel leaves a gap that concerns all to the readers of the others.
+    package func remove(_ messages: [LinkInbox.Message], from name: String, by channel: String? = nil)
+        -> [LinkInbox.Message]
+    {
+        modify(name) { inbox in
+            guard let channel else { return inbox.remove(messages.map(\.order)) }
+            return inbox.remove(messages.filter { !$0.item.channel.isEmpty }.map(\.order))
+                + messages.filter { $0.item.channel.isEmpty && inbox.passGap($0.order, by: channel) }
+        }
     }
 
     private func modify<Result>(_ name: String, _ body: (inout LinkInbox) -> Result) -> Result {
-        let before: Int = inboxes[name]?.byteCount ?? 0
-        let result: Result = body(&inboxes[name, default: LinkInbox()])
-        byteCount += (inboxes[name]?.byteCount ?? 0) - before
-        if inboxes[name]?.messages.isEmpty == true { inboxes[name] = nil }
+        let before: Int = inboxes[.inbox(name)]?.byteCount ?? 0
+        let result: Result = body(&inboxes[.inbox(name), default: LinkInbox()])
+        byteCount += (inboxes[.inbox(name)]?.byteCount ?? 0) - before
+        if inboxes[.inbox(name)]?.messages.isEmpty == true { inboxes[.inbox(name)] = nil }
         return result
     }
 }

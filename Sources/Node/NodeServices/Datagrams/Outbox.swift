@@ -41,6 +41,8 @@ package final class Outbox {
     private var awaited: Set<RequestID> = []
     /// The awaited messages whose state has changed.
     package var changed: Set<RequestID> = []
+    /// The inboxes that a reliable message has not reached, until the node has reported that.
+    package var losses: Set<RowKey> = []
     package private(set) var counters: [MessageDelivery: [MessageRecord.State: UInt64]] = [:]
 
     private let maxRecords: Int
@@ -119,7 +121,9 @@ package final class Outbox {
         _ id: RequestID, _ outcome: LinkInboxes.Outcome, in inbox: String, of peer: NodeID, at wall: WallTime
     ) -> [UInt64] {
         guard let record = records[id],
-            let index = record.recipients.firstIndex(where: { $0.node == peer && $0.inbox == inbox })
+            let index = record.recipients.firstIndex(where: {
+                $0.node == peer && $0.inbox.hasSameBytes(as: inbox)
+            })
         else { return [] }
         let state: MessageRecord.State =
             switch outcome {
@@ -185,6 +189,9 @@ package final class Outbox {
         guard let record = records[id], state.follows(record.recipients[index].state) else { return }
         records[id]?.recipients[index].step(to: state, at: wall)
         if awaited.contains(id) { changed.insert(id) }
+        if record.delivery == .reliable, state == .lost || state == .expired {
+            losses.insert(.inbox(record.recipients[index].inbox))
+        }
         count(record.delivery, state)
     }
 

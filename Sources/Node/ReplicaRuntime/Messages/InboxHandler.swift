@@ -166,7 +166,7 @@ final class InboxHandler: EnvironmentAccess {
     private func respond(_ read: Read, with batch: InboxBatch, warning: String? = nil) {
         let name: String = read.query.participant
         let items: [InboxItem] = reader.show(batch, read.query)
-        if read.query.consumes { reader.consume(batch, from: name) }
+        if read.query.consumes { reader.consume(batch, read.query) }
         var response: Response = responder.api.render(
             inbox: items, depth: reader.depth(of: name), traits: read.plan.traits,
             context: core.responseContext())
@@ -200,7 +200,9 @@ final class InboxHandler: EnvironmentAccess {
         let found: (offsets: [UInt64], fromLinks: [LinkInbox.Message])? = reader.find(request)
         guard found != nil || isConfirmed else { return confirm(plan, on: handle, then: retry) }
         let respond: (Int) -> Void = { [self] logged in
-            let count: Int = logged + (delegates.links?.consume(found?.fromLinks ?? [], from: name) ?? 0)
+            let count: Int =
+                logged
+                + (delegates.links?.consume(found?.fromLinks ?? [], from: name, by: request.channel) ?? 0)
             responder.send(
                 handle,
                 responder.api.render(
@@ -208,7 +210,7 @@ final class InboxHandler: EnvironmentAccess {
                     context: core.responseContext()))
         }
         guard let offsets = found?.offsets, !offsets.isEmpty else { return respond(0) }
-        reader.submit(AcknowledgeInbox(inbox: name, offsets), on: handle) { [self] result in
+        reader.acknowledge(offsets, in: name, by: request.channel, on: handle) { [self] result in
             switch result {
             case .success(let outcome): if case .consumed(let count) = outcome { respond(count) }
             case .failure(let problem):

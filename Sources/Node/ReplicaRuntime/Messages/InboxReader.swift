@@ -9,7 +9,8 @@ import Store
 package protocol LinkInboxDelegate: AnyObject {
     var inboxes: LinkInboxes { get }
     /// Removes messages and tells their senders. Returns how many were still there.
-    @discardableResult func consume(_ messages: [LinkInbox.Message], from name: String) -> Int
+    @discardableResult func consume(_ messages: [LinkInbox.Message], from name: String, by channel: String?)
+        -> Int
 }
 
 /// A reader's position in an inbox.
@@ -164,20 +165,39 @@ final class InboxReader: EnvironmentAccess {
         }
         if query.consumes, attempts.isEmpty { return items }
         if attempts.count + items.count > Self.maxCountedAttempts { attempts.removeAll() }
-        let seed: UInt64 = fnv1a(query.participant.utf8)
         for index in items.indices {
-            let key: UInt64 = seed ^ items[index].id.low ^ items[index].id.high &* 0x9e37_79b9_7f4a_7c15
+            let key: UInt64 = Self.attemptKey(items[index].id, in: query.participant)
             items[index].attempt = (attempts[key] ?? 0) + 1
             attempts[key] = query.consumes ? nil : items[index].attempt
         }
         return items
     }
 
+    private static func attemptKey(_ id: RequestID, in name: String) -> UInt64 {
+        fnv1a(name.utf8) ^ id.low ^ id.high &* 0x9e37_79b9_7f4a_7c15
+    }
+
     /// Consumes the messages that were sent to a client. If that fails, the logged ones are delivered again.
-    func consume(_ batch: InboxBatch, from name: String) {
-        if !batch.fromLinks.isEmpty { delegates.links?.consume(batch.fromLinks, from: name) }
+    func consume(_ batch: InboxBatch, _ query: InboxQuery) {
+        let name: String = query.participant
+        if !batch.fromLinks.isEmpty {
+            delegates.links?.consume(batch.fromLinks, from: name, by: query.channel)
+        }
         guard !batch.logged.isEmpty else { return }
-        submit(AcknowledgeInbox(inbox: name, batch.logged.map(\.offset)), on: nil) { _ in }
+        acknowledge(batch.logged.map(\.offset), in: name, by: query.channel, on: nil) { _ in }
+    }
+
+    func acknowledge(
+        _ offsets: [UInt64], in name: String, by channel: String?, on handle: RequestHandle?,
+        then completion: @escaping (Result<ParticipantOutcome, Problem>) -> Void
+    ) {
+        let action: AcknowledgeInbox = AcknowledgeInbox(inbox: name, offsets)
+        guard let channel, core.keyspace.hasInboxes else {
+            return submit(action, on: handle, then: completion)
+        }
+        submit(
+            AcknowledgeChannel { ($0.acknowledgement, $0.channel) = (action, channel) }, on: handle,
+            then: completion)
     }
 
     /// Returns taken messages that have found no client.
@@ -203,14 +223,22 @@ final class InboxReader: EnvironmentAccess {
         guard request.includesEarlier else { return linked.map { ([], [$0]) } ?? ([offset], []) }
         // After a gap that concerns all channels, the reader must name its own.
         let channel: String? = request.channel ?? (target.channel.isEmpty ? nil : target.channel)
+        // A read during a partition shows one kind of message without the other.
+        func wasShown(_ id: RequestID?) -> Bool {
+            id.flatMap { attempts[Self.attemptKey($0, in: owner.inbox)] } != nil
+        }
         var offsets: [UInt64] = linked == nil ? [offset] : []
         core.keyspace.forEachMessage(to: owner) { message in
             guard message.offset < offset || linked != nil && message.offset == offset else { return false }
-            if let channel, message.belongs(to: channel) { offsets.append(message.offset) }
+            if let channel, message.belongs(to: channel), linked == nil || wasShown(message.envelope?.id) {
+                offsets.append(message.offset)
+            }
             return true
         }
         let earlier: [LinkInbox.Message] = fromLinks.filter { message in
-            let isEarlier: Bool = linked.map { message.order < $0.order } ?? (message.logOffset < offset)
+            let isEarlier: Bool =
+                linked.map { message.order < $0.order }
+                ?? (message.logOffset < offset && wasShown(message.item.id))
             return message.order == linked?.order
                 || isEarlier && channel != nil && message.item.belongs(to: channel)
         }

@@ -95,7 +95,7 @@ final class InboxSource: StreamSource {
         // Taken messages are hidden anyway, and those that return must be found again.
         if pending.hold == 0 { cursor.offset = pending.logged.last?.offset ?? cursor.offset }
         cursor.order = pending.fromLinks.last?.order ?? cursor.order
-        if query.consumes { reader.consume(pending, from: query.participant) }
+        if query.consumes { reader.consume(pending, query) }
         pending = InboxBatch()
     }
 

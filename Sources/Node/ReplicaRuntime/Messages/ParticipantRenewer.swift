@@ -1,4 +1,5 @@
 import NodeServices
+import NodeSettings
 import Primitives
 import Store
 
@@ -12,7 +13,7 @@ final class ParticipantRenewer: LoopComponent {
     private let streams: Streams
     private let submitter: CommandSubmitter
     /// When each recent reader's lease was renewed, and when a reader that waits needs the next renewal.
-    private var renewals: [String: (last: Instant, next: Instant)] = [:]
+    private var renewals: [RowKey: (last: Instant, next: Instant)] = [:]
     private var deadline: Instant = .never
 
     init(services: RequestServices) {
@@ -26,19 +27,28 @@ final class ParticipantRenewer: LoopComponent {
     }
 
     func noteReader(of name: String) {
-        if let known = renewals[name], now < min(known.last + Self.minInterval, known.next) { return }
-        guard let lease = core.keyspace.participant(name).flatMap({ core.keyspace.lease($0.lease) }) else {
-            return renewals[name] = nil
+        if let known = renewals[.inbox(name)], now < min(known.last + Self.minInterval, known.next) { return }
+        guard let participant = core.keyspace.participant(name),
+            let lease = core.keyspace.lease(participant.lease)
+        else {
+            return renewals[.inbox(name)] = nil
         }
         let period: Instant.TimeAmount = .milliseconds(Int(min(lease.settings.timeToLive / 4, 60_000)))
-        renewals[name] = (now, now + period)
+        renewals[.inbox(name)] = (now, now + period)
         deadline = min(deadline, now + period)
         submitter.submitInternal(RenewLease(id: lease.id, timeToLive: nil), deadline: now + period) { _ in }
+        // A home that was removed cannot report that its messages are gone.
+        guard core.keyspace.inbox(name)?.linkProcess ?? 0 != 0,
+            memberList.member(named: participant.home) == nil
+        else { return }
+        submitter.submitInternal(
+            ReportLinkMessages { ($0.inbox, $0.home) = (name, participant.home) }, deadline: now + period
+        ) { _ in }
     }
 
     private func renewWaiting() {
-        for name in renewals.filter({ $0.value.next <= now }).keys.sorted() {
-            renewals[name] = nil
+        for name in renewals.filter({ $0.value.next <= now }).keys.compactMap(\.inboxName).sorted() {
+            renewals[.inbox(name)] = nil
             if waiters.has(.inbox(name)) || streams.has(.inbox(name)) || streams.has(.topic(.inbox(name))) {
                 noteReader(of: name)
             }

@@ -1,3 +1,4 @@
+import API
 import NodeServices
 import NodeSettings
 import Primitives
@@ -5,7 +6,7 @@ import ReplicaRuntime
 import Store
 
 /// Records in the replicated state which participants have messages in this node's memory. Other nodes then
-/// send their readers here, and the loss of that memory leaves a gap.
+/// send their readers here, and the loss of that memory leaves a gap. So do the reliable messages that this node could not deliver.
 final class LinkMessageReporter: LoopComponent {
     /// The record outlasts the messages, so that a steady flow causes no writes.
     private static let linger: Instant.TimeAmount = .seconds(2)
@@ -14,38 +15,44 @@ final class LinkMessageReporter: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let inboxes: LinkInboxes
+    private let outbox: Outbox
     private let submitter: CommandSubmitter
     private let process: UInt64
     /// The participants that have or need a record, each with the time until which it does.
-    private var watched: [String: Instant] = [:]
-    private var reporting: Set<String> = []
+    private var watched: [RowKey: Instant] = [:]
+    private var reporting: Set<RowKey> = []
+    /// The inboxes whose gap is on its way through the log.
+    private var reportingLoss: Set<RowKey> = []
+    private var nextLossReport: Instant = .zero
     private var deadline: Instant = .never
     private var hasScanned: Bool = false
 
     init(services: RequestServices) {
         (environment, core, inboxes) = (services.environment, services.core, services.inboxes)
-        (submitter, process) = (services.submitter, services.shared.processID)
+        (outbox, submitter, process) = (services.outbox, services.submitter, services.shared.processID)
     }
 
     func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
+        scheduler.addDeadline { [self] in outbox.losses.isEmpty ? deadline : min(deadline, nextLossReport) }
         scheduler.on(.timers) { [self] in
             if !exchange(&hasScanned, with: true) { stateReplaced() }
             if deadline <= now { report() }
+            if !outbox.losses.isEmpty, nextLossReport <= now { reportLosses() }
         }
     }
 
     func messageArrived(for name: String) {
         guard name != configuration.name else { return }
-        if watched.updateValue(now + Self.linger, forKey: name) ?? .zero <= now { deadline = now }
+        if watched.updateValue(now + Self.linger, forKey: .inbox(name)) ?? .zero <= now { deadline = now }
     }
 
     /// Finds a record that an earlier process has left.
     func inboxChanged(_ name: String) {
-        guard watched[name] == nil, core.keyspace.inbox(name)?.linkProcess ?? 0 != 0, isHome(of: name) else {
+        guard watched[.inbox(name)] == nil, core.keyspace.inbox(name)?.linkProcess ?? 0 != 0, isHome(of: name)
+        else {
             return
         }
-        (watched[name], deadline) = (now, now)
+        (watched[.inbox(name)], deadline) = (now, now)
     }
 
     func stateReplaced() {
@@ -56,21 +63,39 @@ final class LinkMessageReporter: LoopComponent {
         core.keyspace.participant(name)?.home == configuration.name
     }
 
+    private func reportLosses() {
+        nextLossReport = now + .milliseconds(100)
+        for name in outbox.losses.subtracting(reportingLoss).compactMap(\.inboxName).sorted() {
+            let row: RowKey = .inbox(name)
+            outbox.losses.remove(row)
+            guard core.keyspace.hasInboxes, core.keyspace.participant(name) != nil
+            else { continue }
+            reportingLoss.insert(row)
+            submitter.submitInternal(ReportLostMessages { $0.inbox = name }, deadline: now + .seconds(5)) {
+                [weak self] result in
+                self?.reportingLoss.remove(row)
+                if case .failure = result { self?.outbox.losses.insert(row) }
+            }
+        }
+    }
+
     private func report() {
-        for (name, until) in watched.sorted(by: { $0.key < $1.key }) where !reporting.contains(name) {
-            let isHolding: Bool = now < until || !inboxes[name].messages.isEmpty
+        for name in watched.keys.compactMap(\.inboxName).sorted() {
+            let row: RowKey = .inbox(name)
+            guard let until = watched[row], !reporting.contains(row) else { continue }
+            let isHolding: Bool = now < until || inboxes[name].messages.contains { $0.item.passedBy.isEmpty }
             let recorded: UInt64 = core.keyspace.inbox(name)?.linkProcess ?? 0
             guard isHome(of: name), isHolding || recorded != 0 else {
-                watched[name] = nil
+                watched[row] = nil
                 continue
             }
             guard core.keyspace.hasInboxes, recorded != (isHolding ? process : 0) else { continue }
-            reporting.insert(name)
+            reporting.insert(row)
             let action: ReportLinkMessages = ReportLinkMessages {
                 ($0.inbox, $0.home, $0.process, $0.isHolding) = (name, configuration.name, process, isHolding)
             }
             submitter.submitInternal(action, deadline: now + .seconds(5)) { [weak self] _ in
-                self?.reporting.remove(name)
+                self?.reporting.remove(row)
             }
         }
         deadline = watched.isEmpty ? .never : now + Self.interval

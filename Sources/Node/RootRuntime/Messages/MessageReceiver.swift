@@ -91,8 +91,8 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
         inboxes.append(LinkInbox.Message(item, after: core.keyspace.lastOffset), to: name)
     }
 
-    func consume(_ messages: [LinkInbox.Message], from name: String) -> Int {
-        let removed = inboxes.remove(messages, from: name)
+    func consume(_ messages: [LinkInbox.Message], from name: String, by channel: String?) -> Int {
+        let removed = inboxes.remove(messages, from: name, by: channel)
         settle(removed, in: name, .removing)
         return removed.count
     }
@@ -128,6 +128,8 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
                 outbox.recordRetransmission(number, attempts: attempts, to: peer)
             case .ended(let number, let outcome, let peer):
                 guard let gap = outbox.end(number, outcome, to: peer, at: wall) else { break }
+                // A participant may move, so its gap goes through the log.
+                if core.keyspace.hasInboxes, core.keyspace.participant(gap.inbox) != nil { break }
                 datagrams.links.report(gap, to: peer)
             case .receipt(let bytes, let peer):
                 guard let receipt = Receipt(bytes) else { break }

@@ -1,3 +1,4 @@
+import API
 import NodeSettings
 import Primitives
 import ReplicaRuntime
@@ -15,12 +16,8 @@ final class ParticipantDirectory: EnvironmentAccess {
 
     /// Returns the node that hosts an inbox; nil if no participant has this name.
     func home(of name: String) -> NodeID? {
-        let bare = inboxName(name)
+        let bare = HTTPAPI.inbox(name)
         if let member = memberList.member(named: bare) { return member.id }
         return core.keyspace.participant(bare).flatMap { memberList.member(named: $0.home)?.id }
-    }
-
-    func inboxName(_ name: String) -> String {
-        name.hasPrefix("node:") ? String(name.dropFirst(5)) : name
     }
 }

@@ -134,7 +134,12 @@ extension HTTPAPI {
     private func inbox(_ name: [UInt8]) -> String { Self.inbox(String(decoding: name, as: UTF8.self)) }
 
     /// Returns the canonical inbox name. A node's inbox may also be written as `node:n1`.
-    static func inbox(_ name: String) -> String { name.hasPrefix("node:") ? String(name.dropFirst(5)) : name }
+    package static func inbox(_ name: String) -> String {
+        // Converting a name again must not lead to another inbox than the one that was authorized.
+        var rest: Substring = name[...]
+        while rest.hasPrefix("node:") { rest = rest.dropFirst(5) }
+        return String(rest)
+    }
 }
 
 extension Plan {

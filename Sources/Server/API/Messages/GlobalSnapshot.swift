@@ -26,14 +26,18 @@ extension HTTPAPI {
         }
         let inboxes: [Inbox] = keyspace.inboxes(limit: .max)
         let names: [String] = keyspace.participants(limit: .max).map(\.name) + inboxes.map(\.name) + nodeNames
-        let processes: [MessageRecipient] = Set(names).sorted().map(recipient)
-        var channels: [String: [(to: String, item: InboxItem)]] = [:]
+        let processes: [MessageRecipient] = Set(names.map { Array($0.utf8) }).sorted {
+            $0.lexicographicallyPrecedes($1)
+        }.map { recipient(String(decoding: $0, as: UTF8.self)) }
+        var channels: [[UInt8]: [(to: String, item: InboxItem)]] = [:]
         var bytes: Int = inboxes.reduce(0) { $0 + (keyspace.publishedState(of: $1.name)?.body.count ?? 0) }
         for process in processes where bytes <= Self.maxSnapshotBytes {
-            keyspace.forEachMessage(to: process) { message in
+            // Atomic broadcasts stay until their retention ends, whether or not anyone reads them.
+            keyspace.forEachMessage(to: MessageRecipient(inbox: process.inbox, isNode: false)) { message in
                 let item: InboxItem = InboxItem(message)
                 if item.gap == nil {
-                    channels["\(item.from)->\(process.inbox)", default: []].append((process.inbox, item))
+                    channels[Array("\(item.from)->\(process.inbox)".utf8), default: []].append(
+                        (process.inbox, item))
                 }
                 bytes += item.body.count + 256
                 return true
@@ -73,11 +77,11 @@ extension HTTPAPI {
         json.endObject()
     }
 
-    private func write(channels: [String: [(to: String, item: InboxItem)]], to json: inout JSONWriter) {
+    private func write(channels: [[UInt8]: [(to: String, item: InboxItem)]], to json: inout JSONWriter) {
         json.name("channels")
         json.beginObject()
-        for (name, messages) in channels.sorted(by: { $0.key < $1.key }) {
-            json.name(name)
+        for (name, messages) in channels.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+            json.name(String(decoding: name, as: UTF8.self))
             json.beginArray()
             for (recipient, item) in messages {
                 json.beginObject()

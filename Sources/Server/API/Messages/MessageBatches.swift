@@ -27,9 +27,11 @@ extension HTTPAPI {
             try reader.finish()
         } catch { throw Problem(reading: error, in: request.http.body) }
         guard !messages.isEmpty else { throw Problem(.badRequest, "the list of messages is empty") }
-        var keys: Set<String> = []
+        var keys: Set<[UInt8]> = []
         for (index, message) in messages.enumerated() {
-            guard let key = message.idempotencyKey?.key, !keys.insert(key).inserted else { continue }
+            guard let key = message.idempotencyKey?.key, !keys.insert(Array(key.utf8)).inserted else {
+                continue
+            }
             throw Problem.invalid("key", "is also used by another message in the list")
                 .with("index", .number(UInt64(index)))
         }

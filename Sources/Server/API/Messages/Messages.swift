@@ -103,7 +103,7 @@ public struct MessageRecord: Sendable, Equatable {
         }
 
         /// The canonical inbox name. A node's inbox may also be written as `node:n1`.
-        public var inbox: String { name.hasPrefix("node:") ? String(name.dropFirst(5)) : name }
+        public var inbox: String { HTTPAPI.inbox(name) }
 
         /// Creates a recipient.
         public init(name: String, node: NodeID?, state: State) {

@@ -242,7 +242,9 @@ struct MessageFields {
         try reader.beginArray()
         while try reader.nextElement() {
             let name = try reader.string()
-            if !names.contains(where: { HTTPAPI.inbox($0) == HTTPAPI.inbox(name) }) { names.append(name) }
+            if !names.contains(where: { HTTPAPI.inbox($0).hasSameBytes(as: HTTPAPI.inbox(name)) }) {
+                names.append(name)
+            }
             guard names.count <= 128 else {
                 throw Problem(.badRequest, "a message may have at most 128 recipients")
             }

@@ -28,6 +28,8 @@ package struct InboxItem: Sendable {
     package var gap: InboxGap?
     /// For a gap, the most messages that are missing; 0 if that is unknown.
     package var missed: UInt64 = 0
+    /// The channels whose readers have acknowledged a gap in a node's memory.
+    package var passedBy: [String] = []
 
     package init(id: RequestID, time: WallTime) { (self.id, self.time) = (id, time) }
 
@@ -41,7 +43,11 @@ package struct InboxItem: Sendable {
         }
     }
 
-    package func belongs(to wanted: String?) -> Bool { wanted == nil || channel == wanted || channel.isEmpty }
+    package func belongs(to wanted: String?) -> Bool {
+        guard let wanted else { return true }
+        return channel.isEmpty
+            ? !passedBy.contains(where: wanted.hasSameBytes) : channel.hasSameBytes(as: wanted)
+    }
 }
 
 extension InboxGap {
@@ -50,7 +56,7 @@ extension InboxGap {
         case .retention: "atomic broadcasts were removed before they were acknowledged"
         case .homeChanged: "messages that were not logged may have been left at an earlier home"
         case .inboxFull: "messages that were not logged arrived while the inbox was full"
-        case .undelivered: "messages that were not logged may not have reached this node"
+        case .undelivered: "messages that were not logged may not have reached this inbox"
         }
     }
 }

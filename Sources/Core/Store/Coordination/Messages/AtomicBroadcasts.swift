@@ -87,9 +87,7 @@ extension Coordination {
 
     /// Returns how many of the broadcasts and gaps were not acknowledged before.
     mutating func acknowledgeBroadcasts(_ offsets: [UInt64], by node: String) -> Int {
-        guard !offsets.isEmpty, let sequence = broadcasts, !contains(RowKey(.participant, node)) else {
-            return 0
-        }
+        guard !offsets.isEmpty, let sequence = broadcasts else { return 0 }
         var (cursor, count): (UInt64, Int) = (broadcastCursor(of: node), 0)
         for offset in offsets where offset > max(cursor, sequence.id) {
             let row: RowKey = RowKey(.acknowledgedBroadcast, node, offset)

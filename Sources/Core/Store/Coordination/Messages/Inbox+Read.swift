@@ -14,8 +14,13 @@ extension Keyspace {
         var lags: [(name: String, lag: CursorLag)] = []
         coordination.forEach(RowKey(.inbox)) { _, value in
             let inbox: Inbox = Coordination.decode(value)
-            if inbox.messages.count > 0, allowsReader(RequiredPermission(.read, .participants, inbox.name)) {
-                lags.append((inbox.name, lag(after: inbox.messages.floor, in: inbox.messages)))
+            var oldest: UInt64?
+            coordination.forEach(in: inbox.messages) { message in
+                if !message.isPassed { oldest = message.offset }
+                return oldest == nil
+            }
+            if let oldest, allowsReader(RequiredPermission(.read, .participants, inbox.name)) {
+                lags.append((inbox.name, lag(after: oldest - 1, in: inbox.messages)))
             }
             return lags.count < limit
         }
@@ -115,6 +120,9 @@ extension Keyspace {
 extension SequenceMessage {
     /// Whether a reader of this channel, or of all, gets the message. Every reader gets a gap.
     package func belongs(to channel: String?) -> Bool {
-        channel == nil || envelope?.gap != nil || envelope?.channel == channel
+        guard let channel, let envelope else { return channel == nil }
+        return envelope.gap == nil
+            ? channel.hasSameBytes(as: envelope.channel)
+            : !envelope.passedBy.contains(where: channel.hasSameBytes)
     }
 }

@@ -35,6 +35,8 @@ package struct MessageEnvelope: FieldCodable, Equatable {
     package var traceState: String = ""
     /// Set if this is no message, but stands for missing ones.
     package var gap: InboxGap?
+    /// The channels whose readers have acknowledged a gap that concerns all.
+    package var passedBy: [String] = []
     /// Ends the message's time to live, if it has one.
     package var timer: UInt64 = 0
 
@@ -47,18 +49,11 @@ package struct MessageEnvelope: FieldCodable, Equatable {
         try f.hidden(&stamp)
         try f.hidden(&traceState)
         try f.hidden(&gap)
+        if gap != nil { try f.hidden(&passedBy) }
         try f.hidden(&timer)
     }
 
     var size: Int { sender.utf8.count + channel.utf8.count + stamp.count + traceState.utf8.count }
-}
-
-/// Why a reader has missed messages, or may have.
-package enum InboxGap: UInt8, StringEnumValue {
-    case retention = 1
-    case homeChanged = 2
-    case inboxFull = 3
-    case undelivered = 4
 }
 
 extension Limits {
@@ -72,6 +67,8 @@ extension Limits {
     public static let inboxBytes: Int = 16 << 20
     /// The maximum time to live of a logged message in milliseconds: 30 days.
     public static let messageMilliseconds: Int64 = 30 * 24 * 3_600_000
+    /// The maximum number of channels whose acknowledgement a gap remembers.
+    package static let gapReaders: Int = 1_000
     /// How long the inbox and state of a participant outlast its lease.
     static let inboxRetentionMilliseconds: Int64 = 7 * 86_400_000
 }
@@ -142,10 +139,11 @@ extension Coordination {
         return inbox.messages.last
     }
 
-    /// Removes messages, and acknowledges atomic broadcasts. Returns how many of them were still there.
-    @discardableResult mutating func removeMessages(at offsets: [UInt64], in name: String, wasTaken: Bool)
-        -> Int
-    {
+    /// Removes messages, and acknowledges atomic broadcasts. Returns how many of them were still there. The
+    /// reader of one channel leaves a gap for the readers of the others.
+    @discardableResult mutating func removeMessages(
+        at offsets: [UInt64], in name: String, wasTaken: Bool, by channel: String? = nil
+    ) -> Int {
         var inbox: Inbox? = value(.inbox(name))
         var others: [UInt64] = []
         var holds: Set<UInt64> = []
@@ -153,6 +151,11 @@ extension Coordination {
             if let timer: UInt64 = value(RowKey(.heldMessage, name, offset)) {
                 remove(RowKey(.heldMessage, name, offset))
                 holds.insert(timer)
+            }
+            if let channel, var sequence = inbox?.messages, passGap(at: offset, in: &sequence, by: channel) {
+                inbox?.messages = sequence
+                notifications.append(.changed(.inbox(name)))
+                continue
             }
             guard var sequence = inbox?.messages, let message = remove(at: offset, from: &sequence) else {
                 others.append(offset)
@@ -199,14 +202,6 @@ extension Coordination {
         store(inbox)
     }
 
-    /// Tells the reader that the memory of its home node is out of reach, if that had messages for it.
-    mutating func abandonLinkMessages(of name: String, at time: WallTime) {
-        guard var inbox: Inbox = value(.inbox(name)), inbox.linkProcess != 0 else { return }
-        inbox.linkProcess = 0
-        store(inbox)
-        add(.gap(.homeChanged, at: nextToken(), time: time), to: name)
-    }
-
     /// Handles an expired timer, which has already been removed.
     mutating func fire(_ timer: InboxTimer) {
         switch timer {
@@ -214,16 +209,6 @@ extension Coordination {
         case .hold(let name, let offsets):
             for offset in offsets { remove(RowKey(.heldMessage, name, offset)) }
             notifications.append(.changed(.inbox(name)))
-        }
-    }
-}
-
-extension SequenceMessage {
-    /// A gap marker. Its ID has no time, which no message's ID lacks.
-    static func gap(_ reason: InboxGap, at offset: UInt64, time: WallTime) -> SequenceMessage {
-        SequenceMessage { message in
-            (message.offset, message.time) = (offset, time)
-            message.envelope = MessageEnvelope { ($0.id, $0.gap) = (RequestID(high: 0, low: offset), reason) }
         }
     }
 }

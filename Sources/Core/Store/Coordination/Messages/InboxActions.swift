@@ -6,7 +6,7 @@ package import Primitives
 enum InboxActions {
     static let all: [any Action.Type] = [
         SendMessages.self, TakeMessages.self, ReturnMessages.self, AcknowledgeInbox.self, ReadPastState.self,
-        ReportLinkMessages.self,
+        ReportLinkMessages.self, AcknowledgeChannel.self, ReportLostMessages.self,
     ]
 }
 
@@ -110,6 +110,27 @@ package struct AcknowledgeInbox: ParticipantAction {
     }
 }
 
+/// Consumes messages for the reader of one channel, who leaves gaps to the readers of the others.
+package struct AcknowledgeChannel: ParticipantAction {
+    package static let code: ActionCode = ActionCode(18, 4)
+    package var acknowledgement: AcknowledgeInbox = AcknowledgeInbox()
+    package var channel: String = ""
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try acknowledgement.fields(&f)
+        try f.hidden(&channel)
+    }
+
+    package var permission: RequiredPermission { acknowledgement.permission }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ParticipantOutcome {
+        .consumed(
+            state.coordination.removeMessages(
+                at: acknowledgement.offsets, in: acknowledgement.inbox, wasTaken: true, by: channel))
+    }
+}
+
 /// Returns a participant's state at a hybrid time. It advances the clock of messages beyond that time, so no
 /// later state gets an earlier one, and the reads of all participants at one time are consistent.
 package struct ReadPastState: AuthorizedAction {
@@ -192,6 +213,26 @@ package struct ReportLinkMessages: AuthorizedAction {
         stored.linkProcess = isHolding ? process : 0
         state.coordination.store(stored)
         state.coordination.notifications.append(.changed(.inbox(inbox)))
+        return TakenMessages()
+    }
+}
+
+/// Leaves a gap for reliable messages that have not reached a participant's home.
+package struct ReportLostMessages: AuthorizedAction {
+    package static let code: ActionCode = ActionCode(18, 7)
+    package var inbox: String = ""
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("inbox", &inbox, .name.required)
+    }
+
+    package var permission: RequiredPermission { RequiredPermission(.write, .participants, inbox) }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TakenMessages {
+        if state.participant(inbox) != nil {
+            state.coordination.addGap(.undelivered, to: inbox, at: state.lastTime)
+        }
         return TakenMessages()
     }
 }

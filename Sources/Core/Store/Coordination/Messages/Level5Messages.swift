@@ -145,18 +145,19 @@ extension Coordination {
         }
     }
 
-    /// Moves all messages into sequences, with the rest of their time to live.
+    /// Moves all messages into sequences. They keep their offsets, at which readers may stand, and their timers.
     mutating func convertLevel5Inboxes() {
         for row in keys(RowKey(.loggedInbox)) {
             guard let name = row.inboxName else { continue }
+            var inbox: Inbox = existingOrNewInbox(name)
+            inbox.messages.floor = 0
             for key in keys(RowKey(.loggedMessage, name)) {
                 guard let message: Level5Message = value(key) else { continue }
-                let rest: Int64 = max(1, remaining(ofTimer: message.envelope.timer))
-                disarm(message.envelope.timer)
                 remove(key)
-                add(message.converted, to: name, for: rest)
+                append(message.converted, to: &inbox.messages, at: message.number)
             }
             remove(row)
+            store(inbox)
         }
     }
 }

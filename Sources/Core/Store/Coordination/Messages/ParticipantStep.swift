@@ -23,12 +23,22 @@ public struct ParticipantStep: Sendable, Equatable {
         messages.reduce(state.map { $0.count + 2 * RowFootprint.rowOverhead } ?? 0) { $0 + $1.storedBytes }
     }
 
+    /// The growth of the state, after the consumed messages are gone.
+    func growth(in keyspace: Keyspace) -> Int {
+        guard storedBytes > 0, let messages = keyspace.inbox(participant.inbox)?.messages else {
+            return storedBytes
+        }
+        return keyspace.offsets(of: Set(consumed), to: participant).values.reduce(storedBytes) {
+            $0 - (keyspace.message(at: $1, in: messages)?.size ?? 0)
+        }
+    }
+
     var payloadSize: Int { storedBytes + 16 * consumed.count + 128 }
 
     fileprivate func rejection(in keyspace: Keyspace) -> StepRejection? {
         let name: String = participant.inbox
         guard keyspace.exists(participant) else { return .inbox(InboxRejection(.notFound, name)) }
-        guard storedBytes == 0 || keyspace.hasCapacityForMessages else { return .full }
+        guard keyspace.hasCapacityForMessages || growth(in: keyspace) <= 0 else { return .full }
         let offsets: [RequestID: UInt64] = keyspace.offsets(of: Set(consumed), to: participant)
         if let missing = consumed.first(where: { offsets[$0] == nil }) {
             return .inbox(InboxRejection(.noMessage, name, detail: missing.description))

@@ -214,7 +214,7 @@ package struct SendMessages: Action {
 /// Checks that several messages fit before any of them is stored.
 struct InboxSpace {
     private let contextBytes: Int
-    private var used: [String: (count: Int, bytes: Int)] = [:]
+    private var used: [RowKey: (count: Int, bytes: Int)] = [:]
 
     init(_ context: SendContext) {
         contextBytes = context.stamp.count + context.traceState.utf8.count + SequenceMessage.overhead
@@ -223,7 +223,7 @@ struct InboxSpace {
     /// Counts the messages that a step consumes as gone.
     mutating func release(_ messages: [SequenceMessage], in inbox: Inbox) {
         let bytes: Int = messages.reduce(0) { $0 + $1.size }
-        used[inbox.name] = (inbox.messages.count - messages.count, inbox.messages.bytes - bytes)
+        used[.inbox(inbox.name)] = (inbox.messages.count - messages.count, inbox.messages.bytes - bytes)
     }
 
     /// Returns why a recipient can't get a message, or else counts it as stored.
@@ -233,13 +233,13 @@ struct InboxSpace {
         let name: String = recipient.inbox
         guard state.exists(recipient) else { return InboxRejection(.notFound, name) }
         var (count, bytes): (Int, Int) =
-            used[name] ?? state.inbox(name).map { ($0.messages.count, $0.messages.bytes) } ?? (0, 0)
+            used[.inbox(name)] ?? state.inbox(name).map { ($0.messages.count, $0.messages.bytes) } ?? (0, 0)
         count += 1
         bytes += message.body.count + message.sender.utf8.count + message.channel.utf8.count + contextBytes
         guard count <= Limits.inboxMessages, bytes <= Limits.inboxBytes else {
             return InboxRejection(.full, name)
         }
-        used[name] = (count, bytes)
+        used[.inbox(name)] = (count, bytes)
         return nil
     }
 }

@@ -31,10 +31,12 @@ enum SequenceTimer: Equatable, Sendable {
 }
 
 extension Coordination {
-    mutating func append(_ message: SequenceMessage, to sequence: inout MessageSequence) {
+    mutating func append(
+        _ message: SequenceMessage, to sequence: inout MessageSequence, at offset: UInt64? = nil
+    ) {
         var message: SequenceMessage = message
         message.tick = sequence.tick
-        sequence.last = nextToken()
+        sequence.last = offset ?? nextToken()
         sequence.count += 1
         sequence.bytes += message.size
         set(sequence.row(at: sequence.last), message)

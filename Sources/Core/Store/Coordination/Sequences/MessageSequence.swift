@@ -5,7 +5,7 @@ package import Primitives
 /// Offsets come from the counter of fencing tokens. They are not consecutive, but never repeat, not even in a
 /// restored or rebuilt cluster, or in a later sequence of the same name. So an old cursor skips no message.
 package struct MessageSequence: FieldCodable, Equatable {
-    /// Begins the keys of the sequence's rows, and is below all its offsets.
+    /// Begins the keys of the sequence's rows, and is below the offsets of all messages sent to it.
     var id: UInt64 = 0
     /// The offset of the last message that retention has removed, or else `id`.
     package var floor: UInt64 = 0

@@ -91,7 +91,9 @@ package struct ShardRouter {
                 return routeWatch(request, watch, read)
             }
             if Self.namedResources.contains(resource), let name = api.capture(of: request, on: entry) {
-                return route(request, to: [sharding.shard(of: name)])
+                let inbox: String = HTTPAPI.inbox(String(decoding: name, as: UTF8.self))
+                return route(
+                    request, to: [sharding.shard(of: resource == "participants" ? Array(inbox.utf8) : name)])
             }
             if addressed == nil, entry.settingKind == .quota {
                 return .merged(BroadcastMerger(.quota, context(request, read.traits)))
@@ -100,6 +102,8 @@ package struct ShardRouter {
                 return .shard(addressed ?? 0, request)
             }
             return routeList(request, read, on: entry, cursor: query["cursor"]?.value)
+        // The shard explains why links are not available.
+        case .message, .messages: return .shard(addressed ?? 0, request)
         case .local(let local) where resource == "inbox":
             return route(request, to: [local.view.participant.map { sharding.shard(of: Array($0.utf8)) }])
         default:

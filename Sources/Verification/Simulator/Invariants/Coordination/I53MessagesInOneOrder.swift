@@ -35,10 +35,7 @@ final class MessagesInOneOrder: CoordinationInvariant {
     func check(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
     ) throws(Violation) {
-        if let found = ghost.inboxes, found.hasSequences, !hasSequences {
-            hasSequences = true
-            if case .coordinate(.agree) = ghost.command.operation { renumber(as: found) }
-        }
+        if ghost.inboxes?.hasSequences == true { hasSequences = true }
         if let outcome = applied.ownOutcome {
             switch ghost.command.operation {
             case .coordinate(.act(let action)): try apply(action.value, outcome, applied.request, index)
@@ -52,16 +49,6 @@ final class MessagesInOneOrder: CoordinationInvariant {
         participants = participants.filter { !ended.contains($0.value) }
         leases = liveLeases
         if let found = ghost.inboxes { try compare(found, index) }
-    }
-
-    /// Level 6 gives the messages new offsets and timers, and must change nothing else.
-    private func renumber(as found: InboxGhost) {
-        for (name, messages) in found.messages {
-            for (index, message) in messages.prefix(inboxes[name]?.count ?? 0).enumerated() {
-                inboxes[name]?[index].number = message.offset
-                inboxes[name]?[index].timer = 0
-            }
-        }
     }
 
     private func apply(

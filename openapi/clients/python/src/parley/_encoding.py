@@ -22,7 +22,9 @@ def to_base64(value: str | bytes) -> str:
 
 
 def to_json(value: object) -> bytes:
-    return json.dumps(value, allow_nan=False, separators=(",", ":")).encode()
+    text = json.dumps(value, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
+    # A lone surrogate has no UTF-8 form, and becomes its JSON escape.
+    return text.encode(errors="backslashreplace")
 
 
 def without_none(**fields: object) -> JSONObject:
