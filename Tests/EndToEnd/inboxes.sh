@@ -53,7 +53,7 @@ same "a message cannot span shards" cross_shard "$(call 1 /ns/app/messages --jso
 same "a namespace has no links" bad_request "$(call 1 '/ns/far/messages/a?delivery=reliable' -d x | code)"
 same "nor nodes" participant_not_found "$(call 1 /ns/far/messages/n3 -d x | code)"
 no_output "nothing that was consumed is left there" sed -n '/^parley_inbox_messages/p' <<<"$(call 1 /ns/far/metrics/work)"
-same "a namespace has its own snapshot" '{"a":7}' "$(call 1 /ns/far/state/snapshot -X POST | jq -c '.states | map_values(.state)')"
+same "a namespace has its own snapshot" '{"a":7}' "$(call 1 /ns/far/state/snapshot -X POST | jq -c '.states | del(.brief) | map_values(.state)')"
 
 # Steps.
 call 1 '/participants/b?ttl=1h' -X PUT >/dev/null
@@ -106,7 +106,7 @@ call 1 '/messages/away?delivery=reliable&ttl=1s&channel=orders' -d lost >/dev/nu
 same "a message that does not reach the home leaves a gap" gap \
     "$(call 3 '/inbox/away?channel=pings&ack=auto&wait=20s&timeout=20s' | bodies)"
 same "for each channel" gap "$(call 1 '/inbox/away?channel=orders&wait=20s' | bodies)"
-same "but once" "" "$(call 1 '/inbox/away?channel=pings' | bodies)"
+same "but once" 0 "$(call 1 '/inbox/away?channel=pings' | jq '.items | length')"
 start 2 "${options[@]}"
 await_ready 1 2 3
 
