@@ -9,7 +9,7 @@ struct ParticipantStepSubcommand: ParsableCommand {
         abstract: "In one atomic step, consume a participant's messages, update its state and send messages.",
         discussion: """
               parley participant step a --state '{"balance":90}' --send b=10
-              parley participant step b --take 01JDABCDEFGHJKMNPQRSTVWXYZ --state 10 --put paid=10
+              parley participant step b --take "$ID" --state 10 --put paid=10
 
             A snapshot sees either all of a step or none of it.
             """)
