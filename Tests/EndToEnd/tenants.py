@@ -157,7 +157,9 @@ def fill(token):
 
 def stable(value):
     if isinstance(value, dict):
-        return {key: stable(it) for key, it in value.items() if key not in VOLATILE}
+        # Like a revision, the position after a page of events advances with all topics.
+        volatile = VOLATILE | {"position"} if "items" in value else VOLATILE
+        return {key: stable(it) for key, it in value.items() if key not in volatile}
     return [stable(it) for it in value] if isinstance(value, list) else value
 
 

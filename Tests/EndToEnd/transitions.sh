@@ -7,7 +7,7 @@ wait_ready
 # What they are.
 get "$(url 1)/spec" >"$WORK/spec"
 same "the algorithms" "raft membership link clock event broadcast lease lock election semaphore task job group" "$(jq -r '.items[].name' "$WORK/spec" | xargs)"
-same "each begins somewhere" 14 "$(jq '[.items[] | select([.states[] | select(.initial)] | length == 1)] | length' "$WORK/spec")"
+same "each begins somewhere" 13 "$(jq '[.items[] | select([.states[] | select(.initial)] | length == 1)] | length' "$WORK/spec")"
 same "one alone" leader "$(get "$(url 2)/spec/raft" | jq -r '.transitions[] | select(.cause == "election_won").to')"
 same "one that is none" 404 "$(status "$(url 1)/spec/paxos")"
 

@@ -19,9 +19,9 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "Reservations": (["Primitives"], ["Synchronization"]),
         "Text": (["Primitives"], ["FoundationEssentials"]),
+        "Clocks": (["Primitives"], []),
     ],
     [
-        "Clocks": (["Primitives"], []),
         "Links": (["Primitives"], []),
         "Gossip": (["Primitives"], []),
         "FaultInjection": (["Primitives"], []),

@@ -6,7 +6,8 @@ import ReplicaRuntime
 import Store
 
 /// Records in the replicated state which participants have messages in this node's memory. Other nodes then
-/// send their readers here, and the loss of that memory leaves a gap. So do the reliable messages that this node could not deliver.
+/// send their readers here, and the loss of that memory leaves a gap. So do the reliable messages that this
+/// node could not deliver.
 final class LinkMessageReporter: LoopComponent {
     /// The record outlasts the messages, so that a steady flow causes no writes.
     private static let linger: Instant.TimeAmount = .seconds(2)
