@@ -191,7 +191,10 @@ public struct Node: Sendable {
     /// peer.
     public mutating func send(_ message: PeerMessage, to peer: NodeID, at now: Instant, wall: WallTime) {
         guard let index = linkIndex(peer) else { return }
-        let dropped = links[index].enqueue(message, at: now)
+        // Large requests can block an impaired link, so a transfer goes both alone and with the heartbeats.
+        let isSentAhead: Bool = message.isLeadershipTransfer && isImpaired(peer)
+        if isSentAhead { _ = postAhead([message], link: index) }
+        let dropped = links[index].enqueue(message, at: now, isCopy: isSentAhead)
         if !dropped.isEmpty { step(.undelivered(dropped), now, wall) }
     }
 

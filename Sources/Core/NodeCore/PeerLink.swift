@@ -138,7 +138,7 @@ public struct PeerLink: Sendable {
     public var canQueueBestEffort: Bool { outbox.count < limits.outbox / 2 }
 
     /// Queues a message. Returns the forwarded writes that were dropped because the outbox overflowed.
-    mutating func enqueue(_ message: PeerMessage, at now: Instant) -> [RequestID] {
+    mutating func enqueue(_ message: PeerMessage, at now: Instant, isCopy: Bool = false) -> [RequestID] {
         // Skip an append whose entries are already on their way to the peer. Resending them would only slow
         // the link further.
         if largeInFlight > 0 || !delivered.isEmpty, let entries = EntryRange(message),
@@ -146,7 +146,7 @@ public struct PeerLink: Sendable {
         {
             return []
         }
-        if message.isLeadershipTransfer, isSlow(at: now) {
+        if message.isLeadershipTransfer, !isCopy, isSlow(at: now) {
             transferMessage = message
             return []
         }
@@ -384,7 +384,7 @@ public struct PeerLink: Sendable {
 
 extension PeerMessage {
     /// Whether the message transfers leadership to the receiver.
-    fileprivate var isLeadershipTransfer: Bool {
+    var isLeadershipTransfer: Bool {
         guard case .consensus(let message) = self, case .timeoutNow = message.body else { return false }
         return true
     }

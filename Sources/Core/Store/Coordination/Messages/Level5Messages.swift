@@ -145,7 +145,7 @@ extension Coordination {
         }
     }
 
-    /// Moves all messages into sequences. They keep their offsets, at which readers may stand, and their timers.
+    /// Moves all messages into sequences. They keep their timers, and the offsets at which readers stand.
     mutating func convertLevel5Inboxes() {
         for row in keys(RowKey(.loggedInbox)) {
             guard let name = row.inboxName else { continue }
