@@ -16,7 +16,7 @@ struct StreamRecord: Sendable {
         var since: Instant
     }
 
-    /// The maximum number of topics whose losses are told apart.
+    /// The maximum number of topics whose losses are tracked separately.
     static let maxTopics: Int = 1_024
 
     let stream: EventStream

@@ -108,7 +108,7 @@ final class BroadcastWorkload: Workload {
         let (kind, number): (Substring, Int) = (words.first ?? "", words.last.flatMap { Int($0) } ?? 0)
         let (name, sender): (String, String) = (reader.node.name, item["from"]?.string ?? "")
         try Invariant.broadcast.require(
-            1...linkCount ~= number, "\(name) delivers \(words), which nobody sent")
+            1...linkCount ~= number, "\(name) delivers \(words), which was not sent")
         try Invariant.broadcast.require(reader.delivered.insert(number).inserted, "\(name) repeats \(words)")
         guard kind == "fifo" || kind == "causal", !unordered.contains(number) else { return }
         let last: Int = reader.last.updateValue(number, forKey: "\(kind) \(sender)") ?? 0
