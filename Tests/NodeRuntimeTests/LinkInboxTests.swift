@@ -83,14 +83,12 @@ import Testing
         #expect(batch.items.map(\.id.low) == [1, 10])
     }
 
-    @Test func `a peer learns of the messages that its link rejects or abandons`() {
-        var gaps = PendingGaps()
-        for number in [1, 2, nil] as [UInt64?] { gaps.add(LinkGap(count: 1), unlessDelivered: number) }
-        gaps.end(1, wasDelivered: true)
-        gaps.end(2, wasDelivered: false)
-        let reported = gaps.takeUnreported()
-        #expect(reported == [LinkGap(count: 2)] && LinkGap(reported[0].encoded()[...]) == reported[0])
-        #expect(gaps.takeUnreported().isEmpty)
+    @Test func `a peer learns of the broadcasts that its link rejects or abandons`() {
+        var missed = MissedBroadcasts()
+        for number in [1, 2, nil] as [UInt64?] { missed.add(1, unlessDelivered: number) }
+        missed.end(1, wasDelivered: true)
+        missed.end(2, wasDelivered: false)
+        #expect([missed.takeUnreported(), missed.takeUnreported()] == [2, 0])
     }
 
     @Test func `a stamped message round-trips, without its vector if that does not fit`() throws {

@@ -30,6 +30,15 @@ import Testing
         outbox.record(id(number))?.recipients.map(\.state)
     }
 
+    @Test func `an inbox awaits reliable fragments, and has a loss even if their record was evicted`() {
+        send(1)
+        for number in 2...UInt64(Outbox.maxRecords) + 1 { send(number, .unreliable, parts: []) }
+        #expect(outbox.record(id(1)) == nil && Array(outbox.awaitedInboxes).count == 2)
+        for number in [1, 2] as [UInt64] { outbox.end(number, .acknowledged, to: peers[0], at: wall) }
+        outbox.endFragments(to: peers[1], at: wall)
+        #expect(Array(outbox.awaitedInboxes).isEmpty && outbox.losses == [.inbox("n\(peers[1])")])
+    }
+
     @Test func `a message is delivered to each recipient once all its fragments are acknowledged`() {
         send(1)
         #expect(states(1) == [.sent, .sent])

@@ -54,6 +54,19 @@ import Testing
         #expect(store.bodies(in: "n1") == ["gap"] && store.keyspace.depth(of: node) == 0)
     }
 
+    @Test func `the reader of a channel leaves the gap of broadcasts to the other readers`() {
+        var store = TimedStore()
+        store.apply(
+            .act(BootstrapMembers { $0.members = [ClusterMember(id: NodeID(1), name: "n1", url: "u")] }))
+        for _ in 0..<3 {
+            store.apply(.announce(Self.said("old")))
+            store.advance(8 * 86_400_000)
+            let gap = AcknowledgeInbox(inbox: "n1", store.unread(in: "n1", on: "x").map(\.offset))
+            store.apply(.act(AcknowledgeChannel { ($0.acknowledgement, $0.channel) = (gap, "x") }))
+            #expect(store.bodies(in: "n1", on: "x").isEmpty && store.bodies(in: "n1", on: "news") == ["gap"])
+        }
+    }
+
     @Test(arguments: 1...4) func `each node reads broadcasts and its own messages in log order`(seed: Int)
         throws
     {

@@ -32,6 +32,16 @@ struct HostExpiryTests {
         #expect(names == ["n1", "n2", "n3", "n4"] && expired == [5])
     }
 
+    @Test mutating func `a removal deletes a node's inbox, and an expiry keeps it for a while`() {
+        _ = catalogue.run(SendMessages { $0.messages = [OutgoingMessage([1], to: ["n5", "n6"])] })
+        _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(5)] })
+        #expect(catalogue.remove("n6") == nil && catalogue.store.keyspace.inbox("n6") == nil)
+        #expect(catalogue.store.keyspace.inbox("n5")?.retentionTimer ?? 0 != 0)
+        addHost("n5", at: "n5")
+        let kept = catalogue.store.keyspace.inbox("n5")
+        #expect(kept?.messages.count == 1 && kept?.retentionTimer == 0)
+    }
+
     @Test mutating func `a removal revokes a member and its key, but an expiry does not`() {
         for node: UInt64 in [5, 6] { _ = catalogue.run(PublishMemberKey { $0.member = NodeID(node) }) }
         _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(5)] })

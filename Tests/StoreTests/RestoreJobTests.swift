@@ -94,11 +94,34 @@ import Testing
         for _ in 0..<2 {
             #expect(try test.inheritLocks() == nil)
             #expect(try test.job().warnings.map { $0.contains("are delayed") } == [true])
-            let expected = RestoredGroup { $0.lockDelay = delay }
-            #expect(test.keyspace.namespaces().map(\.restored) == [expected, expected])
+            #expect(test.keyspace.namespaces().allSatisfy { !$0.restored.awaitsLocks })
+            #expect(test.keyspace.namespaces().map(\.restored.lockDelay) == [delay, delay])
             #expect(test.keyspace.deletedLocks().isEmpty && test.keyspace.coordination.timerCount == 0)
             try test.restore(shards: 2)
         }
+    }
+
+    @Test
+    mutating func `counters rise from restore to restore, also after a backup that was ahead of the clock`()
+        throws
+    {
+        var now: Int64 = 1_800_000_000_000
+        var starts: [Int64] = []
+        for lead in [nil, 30_000, nil, nil] as [Int64?] {
+            now += 5_000
+            _ = catalogue.store.apply(.act(action("orders")), at: now)
+            var loaded = AdvanceRestore(try job(), .loaded)
+            loaded.group = try job().shards[0].entry.group
+            loaded.contents.revision = Revision(lead.flatMap { Keyspace.counterValue(at: now + $0) } ?? 7)
+            #expect(try catalogue.run(loaded) == nil && install() == nil)
+            starts.append(try #require(catalogue["orders"]?.restored.countersFrom).milliseconds)
+            #expect(starts.last ?? 0 >= now + (lead ?? 0))
+        }
+        #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
+        #expect(catalogue.run(PutNamespace { $0.name = "orders" }) == nil)
+        starts.append(try #require(catalogue["orders"]?.restored.countersFrom).milliseconds)
+        #expect(
+            starts[0] == now - 15_000 && zip(starts, starts.dropFirst()).allSatisfy { $0 + 1_000_000 <= $1 })
     }
 
     @Test(arguments: [[true], [true, false], [true, true]])
@@ -137,7 +160,8 @@ import Testing
         #expect(catalogue.run(action("orders", shards: 2)) == nil)
         try load()
         try install()
-        #expect(keyspace.deletedLocks().isEmpty && catalogue["orders.0"]?.restored == RestoredGroup())
+        let first = try #require(catalogue["orders.0"]?.restored)
+        #expect(keyspace.deletedLocks().isEmpty && !first.awaitsLocks && first.lockDelay == LockDelay())
         _ = catalogue.store.apply(.coordinate(.agree(.newest)))
         try restore(shards: 2)
         let delay = reportLocks()

@@ -101,7 +101,7 @@ extension ClusterClient {
     }
 
     private static func path(_ id: String) -> String {
-        "/leases/" + percentEncoded(id.rawBytes)
+        ParleyRequest.path("/leases", id)
     }
 
     private static func leaseInfo(_ response: ParleyResponse) throws(ClientError) -> LeaseInfo {

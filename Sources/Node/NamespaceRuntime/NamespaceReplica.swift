@@ -100,6 +100,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         let placement = PlacementFollower(
             services: services, root: root, namespace: namespace)
         services.admissionHost.authority = mirror
+        services.clocks.countersFrom = namespace.restored.countersFrom
         components.operations.backups.lag.setGroup(
             createdAt: namespace.createdAt, isReady: namespace.isReady)
         mirror.register(with: scheduler)

@@ -22,6 +22,7 @@ package final class RootComponents: EnvironmentAccess {
     package let inputRouter: NodeInputRouter
     let peerAuth: PeerAuthenticator
     let gossip: GossipDriver
+    let lossReporter: LinkLossReporter
     let shutdown: ShutdownCoordinator
     private let requestRouter: RootRequestRouter
 
@@ -61,6 +62,7 @@ package final class RootComponents: EnvironmentAccess {
         requestRouter = RootRequestRouter(
             replica: replica, auth: auth, messaging: messaging, faultEndpoint: faultEndpoint, queries: queries
         )
+        lossReporter = messaging.lossReporter
         stateObserver = RootStateObserver(services: services, messaging: messaging)
         peerRouter = RootPeerRouter(
             services: services, http: process.http, diagnostics: diagnostics, faultEndpoint: faultEndpoint,
@@ -72,7 +74,7 @@ package final class RootComponents: EnvironmentAccess {
         let components: [any LoopComponent] = [
             diagnostics.endpoint, collector, gossip, AuditPublisher(services: services), services.rateLimits,
             auth.largeBodies, messaging.receiver, MemberBootstrapper(services: services), peerAuth,
-            messaging.reporter, discovery, shutdown, EventNotifier(services: services),
+            messaging.reporter, lossReporter, discovery, shutdown, EventNotifier(services: services),
             auth.auditEndpoint, auth.logins.requests, auth.logins.discovery,
             diagnostics.metrics, readmission, SecretRotator(services: services),
             CertificateRenewer(services: services),

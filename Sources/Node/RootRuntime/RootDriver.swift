@@ -92,6 +92,7 @@ package final class RootDriver: EnvironmentAccess {
     package func finishJobs() {
         peers.stop()
         clocks.storeFinalValues()
+        root.lossReporter.storeFinalList()
         for executor in executors { executor.finish() }
     }
 

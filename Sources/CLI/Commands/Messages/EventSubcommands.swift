@@ -30,7 +30,7 @@ struct EventsSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            var request = ParleyRequest("POST", "/events/\(percentEncoded(topic.rawBytes))")
+            var request = ParleyRequest("POST", ParleyRequest.path("/events", topic))
             if let ttl { request.query.append(("ttl", ttl)) }
             request.body = try readArgument(body, limit: 4_096)
             try sendAndPrint(request, connection)
@@ -110,7 +110,7 @@ struct EventsSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            try sendAndPrint(ParleyRequest("GET", "/events/\(percentEncoded(id.rawBytes))"), connection)
+            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/events", id)), connection)
         }
     }
 }

@@ -47,7 +47,7 @@ struct SendSubcommand: ParsableCommand, AcceptsRawBytes {
         let bytes = try readArgument(body, limit: 64 << 10)
         let names = to.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
         for name in names {
-            var request = ParleyRequest("POST", "/messages/\(percentEncoded(name.rawBytes))")
+            var request = ParleyRequest("POST", ParleyRequest.path("/messages", name))
             let options = [("delivery", delivery?.rawValue), ("ordering", ordering?.rawValue)]
             for (name, value) in options + [("channel", channel), ("from", from), ("ttl", ttl), ("key", key)]
             {
@@ -88,7 +88,7 @@ struct SentSubcommand: ParsableCommand {
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
-        try sendAndPrint(ParleyRequest("GET", "/messages/\(percentEncoded(id.rawBytes))"), connection)
+        try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/messages", id)), connection)
     }
 }
 
@@ -126,7 +126,7 @@ struct InboxSubcommand: ParsableCommand {
     }
 
     func run() throws {
-        let path = "/inbox/\(percentEncoded(name.rawBytes))"
+        let path = ParleyRequest.path("/inbox", name)
         if ack != nil || upto != nil {
             var query: [(name: String, value: String?)] = ack.map { [("id", $0)] } ?? [("upto", upto)]
             if let channel { query.append(("channel", channel)) }

@@ -59,7 +59,11 @@ extension Keyspace {
     /// When this history was restored, or a later time if the clock was unusable then; nil if it was not.
     package var restoredAt: WallTime? {
         guard history.origin != nil else { return nil }
-        return WallTime(milliseconds: Self.epoch + Int64(firstRevision.rawValue / 1_000))
+        return Self.time(ofCounter: firstRevision.rawValue)
+    }
+
+    static func time(ofCounter value: UInt64) -> WallTime {
+        WallTime(milliseconds: epoch + Int64(value / 1_000))
     }
 
     mutating func advanceCounters(byClock clock: Int64, entropy: UInt64) {

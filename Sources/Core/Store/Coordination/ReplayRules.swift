@@ -29,6 +29,7 @@ package struct ReplayRules: Sendable {
     var rejectsLeasesOnLockedKeys: Bool { level >= 6 }
     var keepsLeaseOnIncrement: Bool { level >= 6 }
     var seedsTokens: Bool { level >= 6 }
+    var choosesCounterTimes: Bool { level >= 6 }
     /// Waiters and arrivals at barriers expire, and an arrival is withdrawn when its wait ends.
     var expiresWaiters: Bool { level >= 6 }
 

@@ -322,4 +322,6 @@ public enum RowKind: UInt8, Sendable {
     case tokenLifetime = 149
     /// The offset of fencing tokens from sequence numbers; a single row, from level 6.
     case tokenSeed = 190
+    /// The latest time ahead of the clock from which a namespace has derived its counters; a single row.
+    case counterTime = 191
 }

@@ -18,7 +18,7 @@ package final class LinkLayer {
         case receipt = 3
         /// An empty message, which only connects the link.
         case greeting = 5
-        /// Reports messages that the link has abandoned. Kind 4 is used by level 5.
+        /// Counts the broadcasts that the link has abandoned. Kind 4 is used by level 5.
         case gap = 6
     }
 
@@ -34,13 +34,15 @@ package final class LinkLayer {
         case message([UInt8], from: NodeID, mayRepeat: Bool)
         /// The IDs of this node's messages that were consumed from a peer's inbox.
         case receipt(ArraySlice<UInt8>, from: NodeID)
-        /// Messages for an inbox of this node were abandoned.
-        case gap(LinkGap)
+        /// This many broadcasts may not have reached this node.
+        case missed(UInt64)
         /// A fragment was retransmitted; `attempts` is the total so far.
         case retransmitted(UInt64, attempts: Int, to: NodeID)
         /// A fragment reached its final outcome. The number is the one that ``send(_:to:on:expires:at:)``
         /// returned.
         case ended(UInt64, Outcome, to: NodeID)
+        /// The link to a former member was closed, with the fragments in flight.
+        case removed(NodeID)
     }
 
     /// How long a link keeps retransmitting a broadcast, a receipt or a greeting.
@@ -67,7 +69,7 @@ package final class LinkLayer {
     private var peers: [NodeID]
     private var reassemblers: [NodeID: Reassembler] = [:]
     private var lastMessageNumber: UInt64 = 0
-    private var gaps: [NodeID: PendingGaps] = [:]
+    private var gaps: [NodeID: MissedBroadcasts] = [:]
 
     /// `process` identifies this run of the node, and increases with each restart.
     init(localID: NodeID, peers: [NodeID], process: UInt64, at now: Instant) {
@@ -82,15 +84,15 @@ package final class LinkLayer {
         post([], for: .greeting, to: peer, at: now)
     }
 
-    /// Sends an unfragmented message. If the link is full or the message expires, `gap` is reported instead.
+    /// Sends an unfragmented message. If that fails, the peer learns that it has missed `count` broadcasts.
     private func post(
-        _ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, orReport gap: LinkGap? = nil,
+        _ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, orReport count: UInt64? = nil,
         at now: Instant
     ) {
         let number: UInt64? = try? links[peer]?.send(
             bytes, kind: kind.rawValue, on: .perfect, expires: now + Self.deliveryTimeout, at: now)
-        if let gap, links[peer] != nil {
-            gaps[peer, default: PendingGaps()].add(gap, unlessDelivered: number)
+        if let count, links[peer] != nil {
+            gaps[peer, default: MissedBroadcasts()].add(count, unlessDelivered: number)
         }
         peersToFlush.insert(peer)
     }
@@ -98,6 +100,7 @@ package final class LinkLayer {
     /// Updates the set of peers. Messages in flight to removed peers are dropped.
     func updatePeers(_ peers: [NodeID], at now: Instant) {
         for peer in self.peers where !peers.contains(peer) {
+            events.append(.removed(peer))
             links[peer] = nil
             reassemblers[peer] = nil
             gaps[peer] = nil
@@ -190,13 +193,6 @@ package final class LinkLayer {
         return numbers
     }
 
-    /// Tells a peer of abandoned messages, as soon as its link has room.
-    package func report(_ gap: LinkGap, to peer: NodeID) {
-        guard links[peer] != nil else { return }
-        gaps[peer, default: PendingGaps()].add(gap, unlessDelivered: nil)
-        peersToFlush.insert(peer)
-    }
-
     /// Stops retransmitting a message that was sent with the stubborn guarantee (repeat until stopped).
     package func stop(_ number: UInt64, to peer: NodeID) { _ = links[peer]?.stop(number) }
 
@@ -215,8 +211,10 @@ package final class LinkLayer {
     func flush(at now: Instant) {
         guard !peersToFlush.isEmpty else { return }
         for peer in peersToFlush {
-            for gap in gaps[peer]?.takeUnreported() ?? [] {
-                post(gap.encoded(), for: .gap, to: peer, orReport: gap, at: now)
+            if let count = gaps[peer]?.takeUnreported(), count > 0 {
+                var writer: ByteWriter = ByteWriter()
+                writer.varint(count)
+                post(writer.take(), for: .gap, to: peer, orReport: count, at: now)
             }
             links[peer]?.flush(at: now, into: &effects)
             performEffects(from: peer, at: now)
@@ -255,7 +253,8 @@ package final class LinkLayer {
                     events.append(.message(parcel, from: peer, mayRepeat: !message.guarantee.isAcknowledged))
                 }
             case .deliver(let message) where message.kind == MessageKind.gap.rawValue:
-                if let gap = LinkGap(message.bytes) { events.append(.gap(gap)) }
+                var reader: ByteReader = ByteReader(message.bytes)
+                if let count = try? reader.varint() { events.append(.missed(count)) }
             case .deliver(let message) where message.kind == MessageKind.receipt.rawValue:
                 events.append(.receipt(message.bytes, from: peer))
             case .retransmitted(let number, let attempts):
@@ -283,10 +282,10 @@ package final class LinkLayer {
         for effect in broadcastEffects {
             switch effect {
             case .send(let peer, let bytes):
-                post(bytes, for: .broadcast, to: peer, orReport: LinkGap(count: 1), at: now)
+                post(bytes, for: .broadcast, to: peer, orReport: 1, at: now)
             case .deliver(let message):
                 events.append(.message(message.bytes, from: message.id.origin, mayRepeat: false))
-            case .missed(let count): events.append(.gap(LinkGap(count: count)))
+            case .missed(let count): events.append(.missed(count))
             }
         }
         broadcastEffects.removeAll(keepingCapacity: true)

@@ -28,7 +28,9 @@ package final class Outbox {
     private var records: [RequestID: MessageRecord] = [:]
     /// The message IDs, oldest first. IDs that no longer have a record are skipped.
     private var order = FIFO<RequestID>()
-    private var inFlight: [FragmentID: (id: RequestID, place: Int)] = [:]
+    /// Only a reliable message has an `inbox`. It outlasts the record, which may be evicted.
+    private var inFlight: [FragmentID: (id: RequestID, place: Int, inbox: RowKey?)] = [:]
+    private var reliableFragments: [RowKey: Int] = [:]
     /// The unacknowledged fragments of each message, by recipient. Fragments of stubborn messages (repeated
     /// until stopped) stay listed.
     private var unacknowledged: [RequestID: [Int: [UInt64]]] = [:]
@@ -43,6 +45,8 @@ package final class Outbox {
     package var changed: Set<RequestID> = []
     /// The inboxes that a reliable message has not reached, until the node has reported that.
     package var losses: Set<RowKey> = []
+    /// Called with the inbox of a reliable message that begins to depend on this process, or is lost.
+    package var onRisk: (RowKey) -> Void = { _ in }
     package private(set) var counters: [MessageDelivery: [MessageRecord.State: UInt64]] = [:]
 
     private let maxRecords: Int
@@ -80,30 +84,34 @@ package final class Outbox {
 
     /// Records the fragment numbers under which a message is sent to one recipient.
     package func track(_ numbers: [UInt64], of id: RequestID, to peer: NodeID, index: Int) {
-        for number in numbers { inFlight[FragmentID(peer: peer, number: number)] = (id, index) }
+        let inbox: RowKey? =
+            records[id].flatMap { $0.delivery == .reliable ? .inbox($0.recipients[index].inbox) : nil }
+        for number in numbers { inFlight[FragmentID(peer: peer, number: number)] = (id, index, inbox) }
+        if let inbox {
+            reliableFragments[inbox, default: 0] += numbers.count
+            onRisk(inbox)
+        }
         unacknowledged[id, default: [:]][index] = numbers
         records[id]?.recipients[index].attempts = 1
     }
 
     /// Records a fragment's retransmission. `attempts` is the total so far.
     package func recordRetransmission(_ number: UInt64, attempts: Int, to peer: NodeID) {
-        guard let (id, index) = inFlight[FragmentID(peer: peer, number: number)] else { return }
+        guard let (id, index, _) = inFlight[FragmentID(peer: peer, number: number)] else { return }
         let known = records[id]?.recipients[index].attempts ?? 0
         records[id]?.recipients[index].attempts = max(known, attempts)
     }
 
-    /// Records a fragment's final outcome. Returns the gap that the recipient must be shown, if there is one.
-    @discardableResult package func end(
-        _ number: UInt64, _ outcome: LinkLayer.Outcome, to peer: NodeID, at wall: WallTime
-    ) -> LinkGap? {
-        guard let (id, index) = inFlight.removeValue(forKey: FragmentID(peer: peer, number: number)) else {
-            return nil
-        }
-        var gap: LinkGap?
-        if outcome == .expired, let record = records[id], record.delivery == .reliable,
-            record.recipients[index].state == .sent
-        {
-            gap = LinkGap(inbox: record.recipients[index].inbox, channel: record.channel, count: 1)
+    /// The inboxes to which reliable messages are on their way.
+    package var awaitedInboxes: some Sequence<RowKey> { reliableFragments.keys }
+
+    /// Records a fragment's final outcome.
+    package func end(_ number: UInt64, _ outcome: LinkLayer.Outcome, to peer: NodeID, at wall: WallTime) {
+        guard let (id, index, inbox) = inFlight.removeValue(forKey: FragmentID(peer: peer, number: number))
+        else { return }
+        if let inbox {
+            reliableFragments[inbox] = reliableFragments[inbox].flatMap { $0 > 1 ? $0 - 1 : nil }
+            if outcome != .acknowledged, records[id] == nil { addLoss(inbox) }
         }
         switch outcome {
         case .acknowledged:
@@ -112,7 +120,12 @@ package final class Outbox {
         case .expired: transition(id, index, to: .expired, at: wall)
         case .lost: transition(id, index, to: .lost, at: wall)
         }
-        return gap
+    }
+
+    package func endFragments(to peer: NodeID, at wall: WallTime) {
+        for number in inFlight.keys.filter({ $0.peer == peer }).map(\.number).sorted() {
+            end(number, .lost, to: peer, at: wall)
+        }
     }
 
     /// Records a peer's receipt for a message. Returns the numbers of the fragments that no longer need
@@ -190,9 +203,14 @@ package final class Outbox {
         records[id]?.recipients[index].step(to: state, at: wall)
         if awaited.contains(id) { changed.insert(id) }
         if record.delivery == .reliable, state == .lost || state == .expired {
-            losses.insert(.inbox(record.recipients[index].inbox))
+            addLoss(.inbox(record.recipients[index].inbox))
         }
         count(record.delivery, state)
+    }
+
+    private func addLoss(_ inbox: RowKey) {
+        losses.insert(inbox)
+        onRisk(inbox)
     }
 
     private func count(_ delivery: MessageDelivery, _ state: MessageRecord.State) {

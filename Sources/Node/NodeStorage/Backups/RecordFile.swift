@@ -10,7 +10,9 @@ struct RecordFile {
 
     /// Returns nil if the file is missing or damaged.
     func read<Value>(upTo limit: Int = maxBytes, _ decode: (inout ByteReader) throws -> Value) -> Value? {
-        guard let bytes = try? Files.open(path, .read).read(at: 0, count: limit) else { return nil }
+        guard let file = try? Files.open(path, .read),
+            let bytes = try? file.read(at: 0, count: min(limit, Int(file.size())))
+        else { return nil }
         var record: ByteReader = ByteReader(bytes)
         guard let contents: [UInt8] = try? Array(record.sized()), let checksum: UInt32 = try? record.fixed(),
             checksum == CRC32C.checksum(contents)

@@ -20,13 +20,15 @@ package final class ClockService: LoopComponent {
     /// This node's logical clocks.
     private var logical: ProcessClocks
     /// The clocks' high-water marks; nil in the replica of a namespace.
-    private let files: ClockFiles<ClockMarks>?
+    private let files: AlternatingFiles<ClockMarks>?
     /// The responses that wait for marks that cover their timestamps, but no longer than until a deadline.
     private var awaitingMarks: [(deadline: Instant, respond: () -> Void)] = []
     /// When to look at the marks again; never while they cover the clocks.
     private var nextMarkCheck: Instant = .never
     /// Monitors and corrects the wall clock.
     package let wallClock = ClockMonitor()
+    /// The time that the catalogue has chosen for the counters of a restored namespace.
+    package var countersFrom: WallTime?
     /// The requests in flight that carried a hybrid logical clock timestamp.
     private var timestamped: Set<RequestHandle> = []
 
@@ -38,8 +40,8 @@ package final class ClockService: LoopComponent {
         files =
             environment.policy.isMovable
             ? nil
-            : ClockFiles(
-                in: environment.configuration.dataDirectory, pool: shared.workers.maintenance,
+            : AlternatingFiles(
+                "clocks", in: environment.configuration.dataDirectory, pool: shared.workers.maintenance,
                 encode: { $0.encode(into: &$1) }, decode: { try ClockMarks(from: &$0) })
         if let marks = files?.durable() { logical.restore(marks, at: wall) }
         // Advance the logical clocks once, because startup counts as the first event.
@@ -59,7 +61,7 @@ package final class ClockService: LoopComponent {
         environment.wall = wallClock.wallTime(at: now, node.gossip.probes)
         environment.logTime = wallClock.logTime(
             wall, after: core.keyspace.lastTime, at: now, node.gossip.probes)
-        if core.keyspace.history.isPendingRestore { core.node.setRestoreClock(wall) }
+        if core.keyspace.history.isPendingRestore { core.node.setRestoreClock(countersFrom ?? wall) }
     }
 
     package var stamp: Stamp { logical.stamp }

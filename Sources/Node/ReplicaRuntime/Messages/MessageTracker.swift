@@ -51,6 +51,15 @@ final class MessageTracker: LoopComponent {
         return plan
     }
 
+    /// Whether the write repeats messages that this node has sent before the cluster reached level 6.
+    func wentOverLinks(_ plan: WritePlan, on handle: RequestHandle) -> Bool {
+        plan.sending?.messages.allSatisfy { message in
+            guard let key = message.idempotencyKey else { return false }
+            let record: MessageRecord? = outbox.record(under: key.key, by: permissions.owner(on: handle))
+            return record?.idempotencyKey == key && record?.delivery == .reliable
+        } ?? false
+    }
+
     /// Records the messages that a write has sent. Returns true if the response waits for their delivery.
     func track(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) -> Bool {
         var (id, outcome, isReplay): (RequestID, Outcome, Bool) = (id, outcome, false)

@@ -58,7 +58,9 @@ final class PlanDispatcher {
     }
 
     private func send(_ plan: WritePlan, on handle: RequestHandle) {
-        if !core.keyspace.hasInboxes, let delegate = delegates.requests, let older = plan.overLinks {
+        if !core.keyspace.hasInboxes || messages.wentOverLinks(plan, on: handle),
+            let delegate = delegates.requests, let older = plan.overLinks
+        {
             return delegate.dispatch(older, on: handle)
         }
         if let stamped = messages.stamped(plan, on: handle) { writes.write(stamped, on: handle) }

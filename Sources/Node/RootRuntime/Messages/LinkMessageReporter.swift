@@ -6,8 +6,7 @@ import ReplicaRuntime
 import Store
 
 /// Records in the replicated state which participants have messages in this node's memory. Other nodes then
-/// send their readers here, and the loss of that memory leaves a gap. So do the reliable messages that this
-/// node could not deliver.
+/// send their readers here, and the loss of that memory leaves a gap.
 final class LinkMessageReporter: LoopComponent {
     /// The record outlasts the messages, so that a steady flow causes no writes.
     private static let linger: Instant.TimeAmount = .seconds(2)
@@ -16,29 +15,24 @@ final class LinkMessageReporter: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let inboxes: LinkInboxes
-    private let outbox: Outbox
     private let submitter: CommandSubmitter
     private let process: UInt64
     /// The participants that have or need a record, each with the time until which it does.
     private var watched: [RowKey: Instant] = [:]
     private var reporting: Set<RowKey> = []
-    /// The inboxes whose gap is on its way through the log.
-    private var reportingLoss: Set<RowKey> = []
-    private var nextLossReport: Instant = .zero
     private var deadline: Instant = .never
     private var hasScanned: Bool = false
 
     init(services: RequestServices) {
         (environment, core, inboxes) = (services.environment, services.core, services.inboxes)
-        (outbox, submitter, process) = (services.outbox, services.submitter, services.shared.processID)
+        (submitter, process) = (services.submitter, services.shared.processID)
     }
 
     func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in outbox.losses.isEmpty ? deadline : min(deadline, nextLossReport) }
+        scheduler.addDeadline { [self] in deadline }
         scheduler.on(.timers) { [self] in
             if !exchange(&hasScanned, with: true) { stateReplaced() }
             if deadline <= now { report() }
-            if !outbox.losses.isEmpty, nextLossReport <= now { reportLosses() }
         }
     }
 
@@ -64,27 +58,11 @@ final class LinkMessageReporter: LoopComponent {
         core.keyspace.participant(name)?.home == configuration.name
     }
 
-    private func reportLosses() {
-        nextLossReport = now + .milliseconds(100)
-        for name in outbox.losses.subtracting(reportingLoss).compactMap(\.inboxName).sorted() {
-            let row: RowKey = .inbox(name)
-            outbox.losses.remove(row)
-            guard core.keyspace.hasInboxes, core.keyspace.participant(name) != nil
-            else { continue }
-            reportingLoss.insert(row)
-            submitter.submitInternal(ReportLostMessages { $0.inbox = name }, deadline: now + .seconds(5)) {
-                [weak self] result in
-                self?.reportingLoss.remove(row)
-                if case .failure = result { self?.outbox.losses.insert(row) }
-            }
-        }
-    }
-
     private func report() {
         for name in watched.keys.compactMap(\.inboxName).sorted() {
             let row: RowKey = .inbox(name)
             guard let until = watched[row], !reporting.contains(row) else { continue }
-            let isHolding: Bool = now < until || inboxes[name].messages.contains { $0.item.passedBy.isEmpty }
+            let isHolding: Bool = now < until || inboxes[name].hasUnread
             let recorded: UInt64 = core.keyspace.inbox(name)?.linkProcess ?? 0
             guard isHome(of: name), isHolding || recorded != 0 else {
                 watched[row] = nil

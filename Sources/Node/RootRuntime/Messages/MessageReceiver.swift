@@ -83,12 +83,10 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
                 body: announcement.body), stamp)
     }
 
-    private func deliver(_ gap: LinkGap) {
-        let name = gap.inbox.isEmpty ? configuration.name : gap.inbox
-        guard directory.home(of: name) == memberList.localID else { return }
+    private func addGap(missed count: UInt64) {
         var item = InboxItem(id: core.nextRequestID(), time: wall)
-        (item.gap, item.missed, item.channel) = (.undelivered, gap.count, gap.channel)
-        inboxes.append(LinkInbox.Message(item, after: core.keyspace.lastOffset), to: name)
+        (item.gap, item.missed) = (.undelivered, count)
+        inboxes.append(LinkInbox.Message(item, after: core.keyspace.lastOffset), to: configuration.name)
     }
 
     func consume(_ messages: [LinkInbox.Message], from name: String, by channel: String?) -> Int {
@@ -123,14 +121,11 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
             switch event {
             case .message(let bytes, let peer, let mayRepeat):
                 receive(bytes, from: peer, mayRepeat: mayRepeat)
-            case .gap(let gap): deliver(gap)
+            case .missed(let count): addGap(missed: count)
             case .retransmitted(let number, let attempts, let peer):
                 outbox.recordRetransmission(number, attempts: attempts, to: peer)
-            case .ended(let number, let outcome, let peer):
-                guard let gap = outbox.end(number, outcome, to: peer, at: wall) else { break }
-                // A participant may move, so its gap goes through the log.
-                if core.keyspace.hasInboxes, core.keyspace.participant(gap.inbox) != nil { break }
-                datagrams.links.report(gap, to: peer)
+            case .ended(let number, let outcome, let peer): outbox.end(number, outcome, to: peer, at: wall)
+            case .removed(let peer): outbox.endFragments(to: peer, at: wall)
             case .receipt(let bytes, let peer):
                 guard let receipt = Receipt(bytes) else { break }
                 for id in receipt.ids {

@@ -31,13 +31,12 @@ extension HTTPAPI {
         }.map { recipient(String(decoding: $0, as: UTF8.self)) }
         var channels: [[UInt8]: [(to: String, item: InboxItem)]] = [:]
         var bytes: Int = inboxes.reduce(0) { $0 + (keyspace.publishedState(of: $1.name)?.body.count ?? 0) }
-        for process in processes where bytes <= Self.maxSnapshotBytes {
-            // Atomic broadcasts stay until their retention ends, whether or not anyone reads them.
-            keyspace.forEachMessage(to: MessageRecipient(inbox: process.inbox, isNode: false)) { message in
+        for inbox in inboxes where bytes <= Self.maxSnapshotBytes {
+            keyspace.forEachStoredMessage(in: inbox) { message in
                 let item: InboxItem = InboxItem(message)
                 if item.gap == nil {
-                    channels[Array("\(item.from)->\(process.inbox)".utf8), default: []].append(
-                        (process.inbox, item))
+                    channels[Array("\(item.from)->\(inbox.name)".utf8), default: []].append(
+                        (inbox.name, item))
                 }
                 bytes += item.body.count + 256
                 return true

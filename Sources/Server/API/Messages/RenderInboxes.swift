@@ -56,7 +56,7 @@ extension InboxGap {
         case .retention: "atomic broadcasts were removed before they were acknowledged"
         case .homeChanged: "messages that were not logged may have been left at an earlier home"
         case .inboxFull: "messages that were not logged arrived while the inbox was full"
-        case .undelivered: "messages that were not logged may not have reached this inbox"
+        case .undelivered: "messages that were not logged may have been lost"
         }
     }
 }

@@ -297,6 +297,8 @@ class Participants(ClusterTest):
             sent = client.step(name, take=read[1:], send=[OutgoingMessage(name, "d")]).sent
             same([each.id for each in client.read_inbox(name)], sent)
         same(client.state(name), 10**30)
+        client.step(name, state="я" * 12_000)  # It exceeds the limit only if it is escaped.
+        same(client.state(name), "я" * 12_000)
         client.step(name, state=None)
         same(client.state(name), None)
         client.remove_participant(name)

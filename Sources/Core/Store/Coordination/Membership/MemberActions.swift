@@ -154,6 +154,7 @@ extension Keyspace {
         revokeKeys(outside: list)
         updateCertifiedHosts(for: list)
         recordChangeOfNodes()
+        if rules.hasInboxes { updateInboxes(for: list, expiring: hosts) }
         for member in memberList.active where list.hasRemoved(member.id) { removePlacement(of: member.id) }
         set(&list)
     }

@@ -46,6 +46,11 @@ extension Coordination {
 
     private func broadcastCursor(of node: String) -> UInt64 { value(RowKey(.broadcastCursor, node)) ?? 0 }
 
+    mutating func removeBroadcastCursor(of node: String) {
+        remove(RowKey(.broadcastCursor, node))
+        _ = removeAll(RowKey(.acknowledgedBroadcast, node))
+    }
+
     mutating func store(_ broadcasts: inout AtomicBroadcasts) {
         trim(&broadcasts.sequence, to: AtomicBroadcasts.retention, owner: .broadcasts)
         set(.broadcasts, broadcasts)

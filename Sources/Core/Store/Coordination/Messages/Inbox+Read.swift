@@ -62,6 +62,11 @@ extension Keyspace {
         visitBroadcasts(before: .max)
     }
 
+    /// Visits an inbox's own messages, also those that a reader has taken but not confirmed.
+    package func forEachStoredMessage(in inbox: Inbox, _ body: (SequenceMessage) -> Bool) {
+        coordination.forEach(in: inbox.messages, body)
+    }
+
     /// Returns the first messages of a channel, or of all, stopping at about `Limits.inboxBytes`.
     package func messages(to recipient: MessageRecipient, on channel: String?, after: UInt64 = 0, limit: Int)
         -> [SequenceMessage]

@@ -214,6 +214,25 @@ extension Coordination {
 }
 
 extension Keyspace {
+    /// A node's inbox ends like a participant's: at once by a removal, and after a while by an expiry. A node
+    /// that replaces its namesake keeps it.
+    mutating func updateInboxes(for list: ClusterMembers, expiring hosts: [NodeID]) {
+        let (old, new): (Set<String>, Set<String>) = (
+            Set(memberList.active.map(\.name)), Set(list.active.map(\.name))
+        )
+        for member in list.active where !old.contains(member.name) {
+            coordination.setRetention(ofInbox: member.name, isRunning: false)
+        }
+        for member in memberList.active where !new.contains(member.name) {
+            if hosts.contains(member.id) {
+                coordination.setRetention(ofInbox: member.name, isRunning: true)
+            } else {
+                coordination.clearInbox(member.name)
+                coordination.removeBroadcastCursor(of: member.name)
+            }
+        }
+    }
+
     mutating func expireMessage(at offset: UInt64, in name: String) {
         guard hasInboxes else {
             coordination.removeLevel5Messages([offset], in: name, wasTaken: false)

@@ -125,9 +125,21 @@ package struct AcknowledgeChannel: ParticipantAction {
     package var permission: RequiredPermission { acknowledgement.permission }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ParticipantOutcome {
-        .consumed(
-            state.coordination.removeMessages(
-                at: acknowledgement.offsets, in: acknowledgement.inbox, wasTaken: true, by: channel))
+        let (name, offsets): (String, [UInt64]) = (acknowledgement.inbox, acknowledgement.offsets)
+        let passesBroadcasts: Bool =
+            state.memberList.member(named: name) != nil
+            && offsets.contains {
+                state.coordination.isBroadcastGap($0, of: name) && !state.hasMessage(at: $0, in: name)
+            }
+        let count: Int = state.coordination.removeMessages(at: offsets, in: name, wasTaken: true, by: channel)
+        // All channels share one cursor in the broadcasts, so the others get the gap in the inbox.
+        if passesBroadcasts {
+            let gap: SequenceMessage = .gap(
+                .retention, at: state.coordination.nextToken(), time: state.lastTime)
+            let offset: UInt64 = state.coordination.add(gap, to: name)
+            state.coordination.removeMessages(at: [offset], in: name, wasTaken: true, by: channel)
+        }
+        return .consumed(count)
     }
 }
 
@@ -217,7 +229,7 @@ package struct ReportLinkMessages: AuthorizedAction {
     }
 }
 
-/// Leaves a gap for reliable messages that have not reached a participant's home.
+/// Leaves a gap for messages from links that a node has given up, or has lost with its process.
 package struct ReportLostMessages: AuthorizedAction {
     package static let code: ActionCode = ActionCode(18, 7)
     package var inbox: String = ""
@@ -230,7 +242,7 @@ package struct ReportLostMessages: AuthorizedAction {
     package var permission: RequiredPermission { RequiredPermission(.write, .participants, inbox) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TakenMessages {
-        if state.participant(inbox) != nil {
+        if state.participant(inbox) != nil || state.memberList.member(named: inbox) != nil {
             state.coordination.addGap(.undelivered, to: inbox, at: state.lastTime)
         }
         return TakenMessages()

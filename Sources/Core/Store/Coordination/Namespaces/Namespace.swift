@@ -32,10 +32,12 @@ package struct RestoredGroup: FieldCodable, Equatable {
     package var lockDelay: LockDelay = LockDelay()
     /// The size of a seed for which no node had room, so that it is only on a disk; otherwise 0.
     package var deferredBytes: Int = 0
+    /// The time from which the group derives its revisions and tokens; nil for its own clock.
+    package var countersFrom: WallTime?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-        try f.hidden(&awaitsLocks)
+        try f.hidden(&awaitsLocks, extendedBy: &countersFrom, unless: nil)
         try f.hidden(&lockDelay)
         try f.hidden(&deferredBytes)
     }

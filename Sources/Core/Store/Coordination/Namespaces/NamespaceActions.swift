@@ -144,7 +144,9 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             || state.history.origin != nil
         state.settleGrants(on: name, isRestored: false)
         let awaitsLocks: Bool = state.rules.awaitsDeletedHolders && !state.deletedLocks(of: name).isEmpty
+        let countersFrom: WallTime? = isReused ? state.counterTimeOfReusedName() : nil
         for index in shards.indices {
+            shards[index].restored.countersFrom = countersFrom
             shards[index].restored.awaitsLocks = awaitsLocks
             (shards[index].group, shards[index].continuesCounters) = (state.nextGroupID(), isReused)
             state.set(shards[index])
@@ -267,7 +269,8 @@ package struct SetReplicas: NamespaceAction {
             member.role = replica.isLeaving ? .learner : .voter
             return member
         }
-        countersFrom = namespace.continuesCounters ? max(time, namespace.createdAt) : nil
+        let earliest: WallTime = namespace.restored.countersFrom ?? namespace.createdAt
+        countersFrom = namespace.continuesCounters ? max(time, earliest) : nil
         shard = Namespace.split(namespace.name).shard.map { UInt64($0) }
     }
 

@@ -152,7 +152,8 @@ package struct AdvanceRestore: Action, Equatable {
         nil  // Only nodes propose this action.
     }
 
-    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> NamespaceChange
+    {
         guard var job = state.restoreJob(of: name), job.id == id, job.state == expectedState else {
             return NamespaceChange()
         }
@@ -166,7 +167,11 @@ package struct AdvanceRestore: Action, Equatable {
             job.state = .failed
             job.failure = failure
         case .install:
-            let entries: [Namespace] = try state.entries(installing: job, unreachable: unreachable)
+            var entries: [Namespace] = try state.entries(installing: job, unreachable: unreachable)
+            if state.rules.choosesCounterTimes {
+                let time: WallTime = state.counterTime(restoring: job, entropy: request.low)
+                for index in entries.indices { entries[index].restored.countersFrom = time }
+            }
             state.awaitLocks(of: state.shards(of: name).filter { job.replaced.contains($0.group) })
             for entry in entries { state.set(state.endingBrokenPin(of: entry, in: &job)) }
             // The old namespace may have had other shards than the new one.

@@ -1,0 +1,100 @@
+#!/usr/bin/env bash
+# Restarts, removals and restores keep an inbox's messages or leave a gap, with TLS and users.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "$0")/lib.sh"
+# shellcheck source=Tests/EndToEnd/secret-lib.sh
+. "$(dirname "$0")/secret-lib.sh"
+cd "$WORK"
+"$PARLEY_BIN" secret >cluster.secret
+chmod 600 cluster.secret
+options=(--secret-file cluster.secret --enable-faults)
+start_all "${options[@]}"
+await_ready 1 2 3
+log_in cluster.secret
+parley() { "$PARLEY_BIN" "$@"; }
+parley role set app --allow 'read,write,acquire=participants' --allow admin=cluster >/dev/null
+parley user set app --role app >/dev/null
+token=$(parley token create --user app)
+
+call() { curl -sSk -m 30 -H "Authorization: Bearer $token" "${@:3}" "$(url "$1")$2"; } # call NODE PATH [ARG...]
+bodies() { jq -r '.items[]? | if .gap then "gap" else .body end' | xargs; }
+shows() { [ "$(call "$1" "/inbox/$2" | bodies)" = "$3" ]; } # shows NODE INBOX BODIES
+register() { call "$1" "/participants/$2?ttl=1h" -X PUT >/dev/null; }
+over_link() { call "$1" "/messages/$2?delivery=reliable${4:-}" -d "$3" >/dev/null; } # over_link NODE INBOX BODY [QUERY]
+is_recorded() { call 1 /state/snapshot -X POST | json_holds "any(.open[]; . == \"*->$1\")"; }
+restart() { end "$1" "$2" && start "$2" "${options[@]}" && await_ready 1 2 3; } # restart SIGNAL NODE
+
+for stop in TERM KILL; do
+    register 2 "sent-$stop"
+    call 1 '/faults/links/n1/n2?ttl=1m' -X PUT --json '{"drop":1}' >/dev/null
+    over_link 1 "sent-$stop" lost
+    over_link 1 n1 unread
+    sleep 0.5
+    restart "$stop" 1
+    for i in $NODES; do call "$i" /faults -X DELETE >/dev/null; done
+    check "SIG$stop of a sender leaves a gap" within 15 shows 2 "sent-$stop" gap
+    check "and one in its own inbox" within 15 shows 1 n1 gap
+    call 1 '/inbox/n1?ack=auto' >/dev/null
+done
+
+register 2 whole
+over_link 1 whole arrived '&wait=ack'
+restart TERM 1
+sleep 2
+same "a sender that stops with nothing on its way leaves no gap" "arrived|" \
+    "$(call 2 /inbox/whole | bodies)|$(call 1 /inbox/n1 | bodies)"
+
+register 2 alone
+end KILL 1
+end KILL 3
+sleep 3
+over_link 2 alone lost
+for _ in 1 2; do
+    sleep 1
+    end KILL 2
+    start 2 "${options[@]}"
+done
+for i in 1 3; do start "$i" "${options[@]}"; done
+await_ready 1 2 3
+check "a home that restarts twice without a quorum leaves a gap" within 20 shows 2 alone gap
+
+register 2 mixed
+over_link 1 mixed linked
+within 10 is_recorded mixed
+logged=$(call 1 /messages/mixed -d logged | jq -r .id)
+signal STOP 2
+check "others serve the logged messages of a paused home" within 30 shows 1 mixed logged
+signal CONT 2
+await_ready 2
+call 2 "/inbox/mixed/ack?upto=$logged" -X POST >/dev/null
+check "their acknowledgement spares a message that was not shown" within 10 shows 2 mixed linked
+
+parley ns create shop >/dev/null
+in_shop() { parley "$@" --ns shop; }
+for name in . .. b; do
+    in_shop participant register "$name" --ttl 1h >/dev/null
+    in_shop send "$name" "to $name" >/dev/null
+done
+in_shop participant state b 7 >/dev/null
+in_shop backup shop.parley >/dev/null
+in_shop inbox b --take >/dev/null
+in_shop participant state b 8 >/dev/null
+parley ns restore shop --from shop.parley --confirm shop >/dev/null
+same "a restore brings back inboxes and states" "to . to .. to b 7" \
+    "$({ for name in . .. b; do in_shop inbox "$name" --json | bodies; done; in_shop participant state b | jq .state; } | xargs)"
+parley ns delete shop --confirm shop >/dev/null
+
+register 3 stranded
+over_link 1 stranded lost
+within 10 is_recorded stranded
+parley broadcast --abstraction atomic first >/dev/null
+call 3 '/inbox/n3?ack=auto&wait=5s' >/dev/null
+call 1 /messages/n3 -d old >/dev/null
+end KILL 3
+parley members remove n3 >/dev/null
+check "the removal of a home leaves a gap" within 15 shows 1 stranded gap
+rm -r n3
+"$PARLEY_BIN" serve --name n3 --listen "$(address 3)" --data-dir n3 --join "$(address 1)" "${options[@]}" >>n3.log 2>&1 &
+PID[3]=$!
+await_ready 3
+check "a new node of that name has the atomic broadcasts, but not the old messages" within 10 shows 3 n3 first
