@@ -18,6 +18,7 @@ new_seeds() { # new_seeds PROFILE COUNT
         "$PARLEY_BIN" simulate --profile "$1" --from $((SEED * seeds_per_run)) --seeds $(($2 * SCALE)) --twice
 }
 new_seeds node 12
+new_seeds messages 50
 new_seeds lifecycle 90
 new_seeds identity 20
 new_seeds damage 48

@@ -14,6 +14,7 @@ check "half-working nodes, lost hosts and leader zones" "$parley" simulate --pro
 check "a follower with a slow disk relays" "$parley" simulate --profile fleet --from 0x43 --seeds 1
 check "a hold moves around a cut link" "$parley" simulate --profile fleet --from 0x101 --seeds 1
 check "logins with a JWT" "$parley" simulate --profile identity --from 1 --seeds 2
+check "inboxes, broadcasts and topics" "$parley" simulate --profile messages --from 1 --seeds 4
 check "damaged logs" "$parley" simulate --profile damage --from 1 --seeds 8
 check "a proxy that closes, freezes and fails" "$parley" simulate --profile proxy --from 1 --seeds 9
 

@@ -9,7 +9,7 @@ import Testing
     /// `parley` declares the options without linking the simulator, so the two lists must match.
     @Test func `command-line option values match the simulator's names`() {
         let processProfiles = [
-            "lifecycle", "placement", "planner", "node", "fleet", "identity", "damage", "proxy",
+            "lifecycle", "placement", "planner", "node", "fleet", "identity", "damage", "proxy", "messages",
         ]
         #expect(ProfileName.allCases.map(\.rawValue) == Profile.allCases.map(\.rawValue) + processProfiles)
         #expect(OrderName.allCases.map(\.rawValue) == ModelChecker.Order.allCases.map(\.rawValue))

@@ -7,7 +7,7 @@ package import Simulator
 /// The profiles that run unmodified `parley` processes in virtual time.
 package enum NodeSimulation {
     package enum Profile: String {
-        case node, lifecycle, placement, fleet, identity, damage, proxy
+        case node, lifecycle, placement, fleet, identity, damage, proxy, messages
     }
 
     private enum LifecycleScenario: CaseIterable {
@@ -79,6 +79,7 @@ package enum NodeSimulation {
         case .fleet:
             try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.all))
         case .proxy: try await ProxyScenarios(cluster, procedures).perform(proxyScenario)
+        case .messages: try await runMessages(on: cluster, procedures: procedures)
         case .identity: try await runLogins(on: cluster)
         case .damage:
             try await DiskDamage(cluster).inject(select(DiskDamage.Kind.allCases), procedures: procedures)
@@ -102,6 +103,30 @@ package enum NodeSimulation {
         }
         workload.requestStop()
         try await workload.finish()
+    }
+
+    private static func runMessages(on cluster: Cluster, procedures: Procedures) async throws {
+        let scheduler: Scheduler = cluster.scheduler
+        let workloads: [Workload] = [
+            InboxWorkload(cluster, usesLinks: false), InboxWorkload(cluster, usesLinks: true),
+            BankWorkload(cluster), BroadcastWorkload(cluster), TopicWorkload(cluster),
+        ]
+        let first: Workload = scheduler.pickForPlan(workloads)
+        let second: Workload = scheduler.pickForPlan(workloads.filter { $0 !== first })
+        for workload in [first, second] { workload.start() }
+        for _ in 0..<2 {
+            try await scheduler.sleep(upTo: .seconds(3))
+            if scheduler.plan.coinFlip() {
+                try await Faults(cluster).injectOne(of: [
+                    .crash, .outage, .pause, .isolation, .brokenLink, .clockStep,
+                ])
+            } else {
+                try await procedures.perform(
+                    scheduler.pickForPlan([.rollingRestart, .diskReplacement, .hostReplacement]))
+            }
+        }
+        for workload in [first, second] { workload.requestStop() }
+        for workload in [first, second] { try await workload.finish() }
     }
 
     private static func runWorkloads(on cluster: Cluster, procedures: Procedures) async throws {

@@ -17,10 +17,10 @@ package struct SimulateOptions: ParsableArguments {
 
             Profiles: lite (3 nodes, 15 s, crashes), std (5 nodes, 60 s, all faults), members (membership \
             changes), scarce (low bandwidth, little memory), wide (50 voters), long (5 nodes, 24 h, few \
-            faults), planner (500 machines with 5,000 modelled groups). Four profiles run real parley \
+            faults), planner (500 machines with 5,000 modelled groups). These profiles run real parley \
             processes, so their runs depend on the build: node (all APIs, faults and an operator), \
             lifecycle (power failures, recoveries and restores), placement (namespaces that move or fail), \
-            fleet (hung disks, broken links and lost hosts).
+            fleet (hung disks, broken links and lost hosts), messages (inboxes, broadcasts and topics).
 
             Exits with 1 if any run fails. Each failure is reported with the command that reproduces it, \
             its last steps, and a smaller run that fails in the same way.
@@ -58,7 +58,7 @@ package struct SimulateOptions: ParsableArguments {
             help: ArgumentHelp(
                 """
                 The simulation profile: lite, std, members, scarce, wide, long, lifecycle, placement, \
-                planner, node, fleet, identity, damage or proxy.
+                planner, node, fleet, identity, damage, proxy or messages.
                 """,
                 valueName: "name"))
         package var profile = ProfileName.std
@@ -112,5 +112,5 @@ package struct SimulateOptions: ParsableArguments {
 /// The values of `--profile`.
 package enum ProfileName: String, CaseIterable, ExpressibleByArgument {
     case lite, std, members, scarce, wide, long, lifecycle, placement, planner, node, fleet, identity, damage
-    case proxy
+    case proxy, messages
 }

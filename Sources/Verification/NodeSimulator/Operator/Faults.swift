@@ -4,7 +4,7 @@ import Simulator
 
 /// Injects a fault, and ends it after a while.
 struct Faults {
-    private enum Kind: String, CaseIterable {
+    enum Kind: String, CaseIterable {
         case crash, outage, pause, isolation, brokenLink, slowDisk, fullDisk, fullTenant, rateLimit, clockStep
     }
 
@@ -23,8 +23,8 @@ struct Faults {
         scheduler = cluster.scheduler
     }
 
-    func injectOne() async throws {
-        let kind: Kind = scheduler.pickForPlan(Kind.allCases)
+    func injectOne(of kinds: [Kind] = Kind.allCases) async throws {
+        let kind: Kind = scheduler.pickForPlan(kinds)
         let victim: Machine = scheduler.pickForPlan(cluster.members)
         let others: [Machine] = cluster.members.filter { $0 !== victim }
         // An outage matters most when it outlasts the leases.

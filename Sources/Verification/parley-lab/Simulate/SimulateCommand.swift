@@ -81,7 +81,8 @@ extension Profile {
         case .scarce: self = .scarce
         case .wide: self = .wide
         case .long: self = .long
-        case .lifecycle, .placement, .planner, .node, .fleet, .identity, .damage, .proxy: return nil
+        case .lifecycle, .placement, .planner, .node, .fleet, .identity, .damage, .proxy, .messages:
+            return nil
         }
     }
 }
