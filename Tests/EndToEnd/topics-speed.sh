@@ -18,8 +18,8 @@ END
     "$nats" -c "$WORK/nats$i.conf" >"$WORK/nats$i.log" 2>&1 &
     PID[1$i]=$!
 done
-within 60 grep -q 'new metadata leader\|new JetStream cluster metadata leader' "$WORK"/nats?.log
-sleep 2
+nats_is_ready() { timeout 10 "$WORK/load" nats $((PORT + 10)) ready publish 1 1 256 >/dev/null 2>&1; }
+within 60 nats_is_ready
 "$nats" --version
 
 retain() { get -X PUT "$(url 1)/topics/$1" --json "{\"max_bytes\":$2}" >/dev/null; }
