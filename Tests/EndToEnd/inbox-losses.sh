@@ -37,6 +37,35 @@ for stop in TERM KILL; do
     call 1 '/inbox/n1?ack=auto' >/dev/null
 done
 
+call 1 /events/deploy -d spread >/dev/null
+has_spread() { call 2 /events | json_holds '.items | length == 1'; }
+within 10 has_spread
+position=$(call 2 /events | jq -r .position)
+call 1 '/faults/partition?ttl=1m' --json '{"groups":[["n1"],["n2","n3"]]}' >/dev/null
+call 1 /events/deploy -d lost >/dev/null
+call 1 '/broadcast?abstraction=reliable' -d lost >/dev/null
+restart TERM 1
+for i in $NODES; do call "$i" /faults -X DELETE >/dev/null; done
+has_event_gap() { call 2 "/events?after=$position" | json_holds '[.items[].gap] == [true]'; }
+check "an event that no peer has got leaves a gap" within 20 has_event_gap
+for i in $NODES; do
+    check "and such a broadcast one at n$i" within 15 shows "$i" "n$i" gap
+    call "$i" "/inbox/n$i?ack=auto" >/dev/null
+done
+
+register 2 expired
+end KILL 2
+over_link 1 expired lost '&ttl=3s'
+call 1 '/participants/expired?ttl=1s&timeout=20s' -X PUT >/dev/null
+sleep 5
+start 2 "${options[@]}"
+await_ready 1 2 3
+register 2 expired
+check "a participant that returns after its lease gets a gap" within 15 shows 2 expired gap
+id=$(call 1 '/messages/expired?channel=x' -d own | jq -r .id)
+call 1 "/inbox/expired/ack?upto=$id" -X POST >/dev/null
+check "which an acknowledgement of one channel leaves to the others" shows 1 'expired?channel=y' gap
+
 register 2 whole
 over_link 1 whole arrived '&wait=ack'
 restart TERM 1
@@ -76,12 +105,17 @@ for name in . .. b; do
     in_shop send "$name" "to $name" >/dev/null
 done
 in_shop participant state b 7 >/dev/null
+in_shop topic publish news kept >/dev/null
 in_shop backup shop.parley >/dev/null
+for body in abandoned also; do offset=$(in_shop topic publish news "$body" | jq .offset); done
 in_shop inbox b --take >/dev/null
 in_shop participant state b 8 >/dev/null
 parley ns restore shop --from shop.parley --confirm shop >/dev/null
 same "a restore brings back inboxes and states" "to . to .. to b 7" \
     "$({ for name in . .. b; do in_shop inbox "$name" --json | bodies; done; in_shop participant state b | jq .state; } | xargs)"
+in_shop topic publish news new >/dev/null
+check "a reader of a topic learns that its position was abandoned" \
+    says compacted in_shop topic read news --after "$offset"
 parley ns delete shop --confirm shop >/dev/null
 
 register 3 stranded

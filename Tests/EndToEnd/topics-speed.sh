@@ -27,7 +27,7 @@ load() { "$WORK/load" "${SYSTEM:-parley}" "$PORT" "$@"; }
 compare() { # compare NAME TOPIC MODE CLIENTS MESSAGES BYTES
     local ours theirs
     ours=$(load "${@:2}")
-    theirs=$("$WORK/load" nats $((PORT + 10)) "${@:2}")
+    theirs=$("$WORK/load" "${PEER:-nats}" $((PORT + 10)) "${@:2}")
     check "$(awk -v name="$1" -v a="$ours" -v b="$theirs" 'BEGIN { printf "%s: %d / %d a second, ratio %.1f", name, a, b, a / b }')" \
         test "$ours" -gt 0 -a "$theirs" -gt 0
 }
@@ -44,9 +44,9 @@ for round in $(seq "${ROUNDS:-3}"); do
     # Both sends together must fit into an inbox.
     for size in 256:4480 65536:64; do
         bytes=${size%:*} count=${size#*:} name=i$round-$bytes
-        SYSTEM=inbox compare "inbox, $bytes bytes, 64 senders" "$name" publish 64 "$count" "$bytes"
-        SYSTEM=inbox compare "inbox, $bytes bytes, 2 senders with batches" "$name" batch 2 "$count" "$bytes"
-        SYSTEM=inbox compare "inbox, $bytes bytes, 1 reader" "$name" deliver 1 $((2 * count)) "$bytes"
+        SYSTEM=inbox PEER=workqueue compare "inbox, $bytes bytes, 64 senders" "$name" publish 64 "$count" "$bytes"
+        SYSTEM=inbox PEER=workqueue compare "inbox, $bytes bytes, 2 senders with batches" "$name" batch 2 "$count" "$bytes"
+        SYSTEM=inbox PEER=workqueue compare "inbox, $bytes bytes, 1 reader" "$name" deliver 1 $((2 * count)) "$bytes"
     done
 done
 

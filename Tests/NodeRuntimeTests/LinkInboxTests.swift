@@ -85,7 +85,7 @@ import Testing
 
     @Test func `a peer learns of the broadcasts that its link rejects or abandons`() {
         var missed = MissedBroadcasts()
-        for number in [1, 2, nil] as [UInt64?] { missed.add(1, unlessDelivered: number) }
+        for number in [1, 2, nil] as [UInt64?] { missed.add(1, unlessDelivered: number, at: .zero) }
         missed.end(1, wasDelivered: true)
         missed.end(2, wasDelivered: false)
         #expect([missed.takeUnreported(), missed.takeUnreported()] == [2, 0])

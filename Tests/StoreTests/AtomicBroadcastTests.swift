@@ -61,9 +61,12 @@ import Testing
         for _ in 0..<3 {
             store.apply(.announce(Self.said("old")))
             store.advance(8 * 86_400_000)
+            store.apply(.announce(Self.said("new")))
             let gap = AcknowledgeInbox(inbox: "n1", store.unread(in: "n1", on: "x").map(\.offset))
             store.apply(.act(AcknowledgeChannel { ($0.acknowledgement, $0.channel) = (gap, "x") }))
-            #expect(store.bodies(in: "n1", on: "x").isEmpty && store.bodies(in: "n1", on: "news") == ["gap"])
+            #expect(
+                store.bodies(in: "n1", on: "x").isEmpty
+                    && store.bodies(in: "n1", on: "news") == ["gap", "new"])
         }
     }
 

@@ -42,6 +42,13 @@ struct HostExpiryTests {
         #expect(kept?.messages.count == 1 && kept?.retentionTimer == 0)
     }
 
+    @Test mutating func `a removal spares the inbox of a participant with the node's name`() {
+        _ = catalogue.run(RegisterParticipant(name: "n7", home: "n1", moves: false, timeToLive: 9_000))
+        _ = catalogue.run(SendMessages { $0.messages = [OutgoingMessage([1], to: ["n7"])] })
+        addHost("n7", at: "n7")
+        #expect(catalogue.remove("n7") == nil && catalogue.store.keyspace.inbox("n7")?.messages.count == 1)
+    }
+
     @Test mutating func `a removal revokes a member and its key, but an expiry does not`() {
         for node: UInt64 in [5, 6] { _ = catalogue.run(PublishMemberKey { $0.member = NodeID(node) }) }
         _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(5)] })

@@ -101,8 +101,8 @@ import Testing
         }
     }
 
-    @Test
-    mutating func `counters rise from restore to restore, also after a backup that was ahead of the clock`()
+    @Test(arguments: [false, true])
+    mutating func `counters rise from restore to restore, also after a backup from the future`(isSeeded: Bool)
         throws
     {
         var now: Int64 = 1_800_000_000_000
@@ -112,7 +112,9 @@ import Testing
             _ = catalogue.store.apply(.act(action("orders")), at: now)
             var loaded = AdvanceRestore(try job(), .loaded)
             loaded.group = try job().shards[0].entry.group
-            loaded.contents.revision = Revision(lead.flatMap { Keyspace.counterValue(at: now + $0) } ?? 7)
+            if isSeeded { loaded.contents.time = WallTime(milliseconds: now + (lead ?? -1_000)) }
+            loaded.contents.revision =
+                isSeeded ? Revision(7) : Revision(lead.flatMap { Keyspace.counterValue(at: now + $0) } ?? 7)
             #expect(try catalogue.run(loaded) == nil && install() == nil)
             starts.append(try #require(catalogue["orders"]?.restored.countersFrom).milliseconds)
             #expect(starts.last ?? 0 >= now + (lead ?? 0))

@@ -89,6 +89,16 @@ extension EventGossip {
         }
     }
 
+    /// Counts an event as seen and lost. Peers learn of it from digests, and await it in vain.
+    mutating func abandon(_ id: EventID, at now: Instant) {
+        let index: Int = track(id.stream, at: now)
+        lastPosition += 1
+        _ = records[index].seen.formUnion(id.counter...id.counter)
+        records[index].abandoned.formUnion(id.counter...id.counter)
+        (records[index].highest, records[index].lastLossPosition) = (id.counter, lastPosition)
+        settle(index, through: id.counter)
+    }
+
     /// Releases a stream's events up to `counter` to readers, and those that follow without a hole.
     private mutating func settle(_ index: Int, through counter: UInt64) {
         let (stream, before): (EventStream, UInt64) = (records[index].stream, records[index].settled)

@@ -6,7 +6,7 @@ private let nodeFileNames: Set = [
     "joining.parley",
     "joining.parley.part", "recovery-token", "backup-id", "peer-secret", "log", "checkpoints",
     "backup-recipients", "backup-watermark", "rejoining", "member-key", "process",
-    "clocks.0", "clocks.1", "inboxes.0", "inboxes.1",
+    "clocks.0", "clocks.1", "volatile.0", "volatile.1",
 ]
 
 /// Removes other users' access to an existing data directory. Returns a warning if stored data stays

@@ -28,12 +28,16 @@ package final class RootStateObserver: StateDelegate, EnvironmentAccess {
 
     func rowChanged(_ row: RowKey) {
         if row.isNamespace || row.isAboutBackups { onCatalogueChanged() }
-        if let name = row.participant { receiver.participantChanged(name) }
+        if let name = row.participant { participantChanged(name) }
         if let name = row.inboxName { reporter.inboxChanged(name) }
     }
 
+    private func participantChanged(_ name: String) {
+        receiver.participantChanged(name, hadRecord: reporter.hadRecord(of: name))
+    }
+
     func stateReplaced() {
-        for name in receiver.inboxes.names { receiver.participantChanged(name) }
+        for name in receiver.inboxes.names { participantChanged(name) }
         reporter.stateReplaced()
         onCatalogueChanged()
     }

@@ -1,7 +1,7 @@
 // A load generator for topics-speed.sh. It speaks both protocols on plain sockets, and finds the
 // boundaries of messages without decoding them.
 //
-// usage: main.go parley|inbox|nats PORT TOPIC publish|batch|deliver CLIENTS MESSAGES BYTES
+// usage: main.go parley|inbox|nats|workqueue PORT TOPIC publish|batch|deliver CLIENTS MESSAGES BYTES
 //
 // It uses the nodes on PORT and the next two ports, and prints the messages per second.
 package main
@@ -132,6 +132,8 @@ func (p *inbox) consume(_ string, limit int) int {
 type nats struct {
 	socket
 	inbox string
+	// A work queue deletes what is acknowledged, as an inbox does. It needs an acknowledgement for each message.
+	isWorkQueue bool
 }
 
 func (n *nats) send(subject string, body []byte) {
@@ -162,7 +164,11 @@ func (n *nats) confirm() {
 }
 
 func (n *nats) create() {
-	n.send("$JS.API.STREAM.CREATE."+n.topic, []byte(`{"name":"`+n.topic+`","num_replicas":3,"storage":"file"}`))
+	config := `{"name":"` + n.topic + `","num_replicas":3,"storage":"file"`
+	if n.isWorkQueue {
+		config += `,"retention":"workqueue"`
+	}
+	n.send("$JS.API.STREAM.CREATE."+n.topic, []byte(config+"}"))
 	n.confirm()
 }
 
@@ -176,18 +182,27 @@ func (n *nats) publish(body []byte, count int) {
 }
 
 func (n *nats) subscribe(name string) {
-	config := `"config":{"durable_name":"` + name + `","ack_policy":"all"}`
+	policy := "all"
+	if n.isWorkQueue {
+		policy = "explicit"
+	}
+	config := `"config":{"durable_name":"` + name + `","ack_policy":"` + policy + `"}`
 	n.send("$JS.API.CONSUMER.DURABLE.CREATE."+n.topic+"."+name, []byte(`{"stream_name":"`+n.topic+`",`+config+`}`))
 	n.confirm()
 }
 
 func (n *nats) consume(name string, limit int) int {
 	n.send("$JS.API.CONSUMER.MSG.NEXT."+n.topic+"."+name, []byte(fmt.Sprintf(`{"batch":%d}`, limit)))
-	last := ""
-	for i := 0; i < limit; i++ {
-		last, _ = n.receive()
+	replies := make([]string, limit)
+	for i := range replies {
+		replies[i], _ = n.receive()
 	}
-	n.send(last, []byte("+ACK"))
+	if n.isWorkQueue {
+		for _, reply := range replies[:limit-1] {
+			fmt.Fprintf(n, "PUB %s 4\r\n+ACK\r\n", reply)
+		}
+	}
+	n.send(replies[limit-1], []byte("+ACK"))
 	n.confirm()
 	return limit
 }
@@ -203,7 +218,7 @@ func connect(system string, port int, topic string, id int) client {
 	if system == "inbox" {
 		return &inbox{parley{socket{ReadWriter: stream, topic: topic}}}
 	}
-	n := &nats{socket{ReadWriter: stream, topic: topic}, fmt.Sprintf("_INBOX.%d.%d", os.Getpid(), id)}
+	n := &nats{socket{ReadWriter: stream, topic: topic}, fmt.Sprintf("_INBOX.%d.%d", os.Getpid(), id), system == "workqueue"}
 	fmt.Fprintf(n, "CONNECT {\"verbose\":false}\r\nSUB %s 1\r\n", n.inbox)
 	check(n.Flush())
 	return n

@@ -14,6 +14,7 @@ package final class EventLayer {
     private(set) var arrived: [(origin: NodeID, stamp: Stamp)] = []
     /// The value of `events.lastPosition` at the last call of `takeHasNewEvents()`.
     private var notifiedPosition: UInt64 = 0
+    package var onPublication: () -> Void = {}
     private var nameOf: (NodeID) -> String
     private var effects: [EventGossip.Effect] = []
     private var payloads: [(peer: NodeID, content: [UInt8])] = []
@@ -55,8 +56,11 @@ package final class EventLayer {
     ) throws(EventRejection) -> EventID {
         let id = try events.publish(topic: topic, body: body, ttl: ttl, at: now, into: &effects)
         performEffects(at: now)
+        onPublication()
         return id
     }
+
+    package func beginWithGap(at now: Instant) { events.skipEvent(at: now) }
 
     func takePayloads() -> [(peer: NodeID, content: [UInt8])] {
         exchange(&payloads, with: [])

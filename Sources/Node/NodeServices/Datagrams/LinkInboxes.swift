@@ -31,9 +31,6 @@ package struct LinkInbox {
     private var gapCount: Int = 0
     private var broadcastCount: Int = 0
 
-    /// Gaps that stay only for the readers of other channels don't count.
-    package var hasUnread: Bool { messages.contains { $0.item.passedBy.isEmpty } }
-
     /// Returns the oldest messages after sequence number `order`, from one channel or from all.
     package func first(_ count: Int, channel: String?, after order: UInt64 = 0) -> [Message] {
         // Search from the end, where a streaming reader's position usually is.

@@ -70,6 +70,8 @@ package final class LinkLayer {
     private var reassemblers: [NodeID: Reassembler] = [:]
     private var lastMessageNumber: UInt64 = 0
     private var gaps: [NodeID: MissedBroadcasts] = [:]
+    /// Called when a peer begins to await a broadcast from this node.
+    package var onBroadcast: () -> Void = {}
 
     /// `process` identifies this run of the node, and increases with each restart.
     init(localID: NodeID, peers: [NodeID], process: UInt64, at now: Instant) {
@@ -92,7 +94,8 @@ package final class LinkLayer {
         let number: UInt64? = try? links[peer]?.send(
             bytes, kind: kind.rawValue, on: .perfect, expires: now + Self.deliveryTimeout, at: now)
         if let count, links[peer] != nil {
-            gaps[peer, default: MissedBroadcasts()].add(count, unlessDelivered: number)
+            gaps[peer, default: MissedBroadcasts()].add(count, unlessDelivered: number, at: now)
+            onBroadcast()
         }
         peersToFlush.insert(peer)
     }
@@ -191,6 +194,10 @@ package final class LinkLayer {
             if let number { numbers.append(number) }
         }
         return numbers
+    }
+
+    package func peersAwaitingBroadcasts(sentBy time: Instant) -> [NodeID] {
+        peers.filter { gaps[$0]?.hasAny(sentBy: time) == true }
     }
 
     /// Stops retransmitting a message that was sent with the stubborn guarantee (repeat until stopped).

@@ -111,7 +111,9 @@ package final class Outbox {
         else { return }
         if let inbox {
             reliableFragments[inbox] = reliableFragments[inbox].flatMap { $0 > 1 ? $0 - 1 : nil }
-            if outcome != .acknowledged, records[id] == nil { addLoss(inbox) }
+            // A receipt may have overtaken the link's acknowledgement.
+            let state: MessageRecord.State = records[id]?.recipients[index].state ?? .sent
+            if outcome != .acknowledged, state == .sent { addLoss(inbox) }
         }
         switch outcome {
         case .acknowledged:
@@ -202,13 +204,10 @@ package final class Outbox {
         guard let record = records[id], state.follows(record.recipients[index].state) else { return }
         records[id]?.recipients[index].step(to: state, at: wall)
         if awaited.contains(id) { changed.insert(id) }
-        if record.delivery == .reliable, state == .lost || state == .expired {
-            addLoss(.inbox(record.recipients[index].inbox))
-        }
         count(record.delivery, state)
     }
 
-    private func addLoss(_ inbox: RowKey) {
+    package func addLoss(_ inbox: RowKey) {
         losses.insert(inbox)
         onRisk(inbox)
     }

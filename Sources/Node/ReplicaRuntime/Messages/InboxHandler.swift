@@ -197,12 +197,12 @@ final class InboxHandler: EnvironmentAccess {
         let retry: () -> Void = { [self] in acknowledge(request, plan, on: handle, isConfirmed: true) }
         guard isServed(name, plan, on: handle, isConfirmed: isConfirmed, retry: retry) else { return }
         renewer.noteReader(of: name)
-        let found: (offsets: [UInt64], fromLinks: [LinkInbox.Message])? = reader.find(request)
+        let found: InboxSelection? = reader.find(request)
         guard found != nil || isConfirmed else { return confirm(plan, on: handle, then: retry) }
         let respond: (Int) -> Void = { [self] logged in
             let count: Int =
                 logged
-                + (delegates.links?.consume(found?.fromLinks ?? [], from: name, by: request.channel) ?? 0)
+                + (delegates.links?.consume(found?.fromLinks ?? [], from: name, by: found?.channel) ?? 0)
             responder.send(
                 handle,
                 responder.api.render(
@@ -210,7 +210,7 @@ final class InboxHandler: EnvironmentAccess {
                     context: core.responseContext()))
         }
         guard let offsets = found?.offsets, !offsets.isEmpty else { return respond(0) }
-        reader.acknowledge(offsets, in: name, by: request.channel, on: handle) { [self] result in
+        reader.acknowledge(offsets, in: name, by: found?.channel, on: handle) { [self] result in
             switch result {
             case .success(let outcome): if case .consumed(let count) = outcome { respond(count) }
             case .failure(let problem):

@@ -51,6 +51,14 @@ struct InboxBatch {
     }
 }
 
+/// The messages that an acknowledgement covers.
+struct InboxSelection {
+    var offsets: [UInt64] = []
+    var fromLinks: [LinkInbox.Message] = []
+    /// Gaps stay for the readers of other channels.
+    var channel: String?
+}
+
 /// Finds, takes and consumes the messages of an inbox, both those in the replicated state and those in this
 /// node's memory.
 final class InboxReader: EnvironmentAccess {
@@ -207,7 +215,7 @@ final class InboxReader: EnvironmentAccess {
     }
 
     /// Returns the messages that an acknowledgement covers; nil if this node does not know its message.
-    func find(_ request: InboxAcknowledgement) -> (offsets: [UInt64], fromLinks: [LinkInbox.Message])? {
+    func find(_ request: InboxAcknowledgement) -> InboxSelection? {
         guard let id = request.id else { return nil }
         let owner: MessageRecipient = recipient(request.participant)
         let fromLinks: [LinkInbox.Message] = delegates.links?.inboxes[owner.inbox].messages ?? []
@@ -219,8 +227,12 @@ final class InboxReader: EnvironmentAccess {
             linked?.item
             ?? core.keyspace.messages(to: owner, on: nil, after: offset - 1, limit: 1).first.map(
                 InboxItem.init)
-        guard let target, target.belongs(to: request.channel) else { return ([], []) }
-        guard request.includesEarlier else { return linked.map { ([], [$0]) } ?? ([offset], []) }
+        guard let target, target.belongs(to: request.channel) else { return InboxSelection() }
+        guard request.includesEarlier else {
+            return InboxSelection(
+                offsets: linked == nil ? [offset] : [], fromLinks: linked.map { [$0] } ?? [],
+                channel: request.channel)
+        }
         // After a gap that concerns all channels, the reader must name its own.
         let channel: String? = request.channel ?? (target.channel.isEmpty ? nil : target.channel)
         // A read during a partition shows one kind of message without the other.
@@ -242,6 +254,6 @@ final class InboxReader: EnvironmentAccess {
             return message.order == linked?.order
                 || isEarlier && channel != nil && message.item.belongs(to: channel)
         }
-        return (offsets.sorted(), earlier)
+        return InboxSelection(offsets: offsets.sorted(), fromLinks: earlier, channel: channel)
     }
 }

@@ -51,13 +51,14 @@ final class MessageTracker: LoopComponent {
         return plan
     }
 
-    /// Whether the write repeats messages that this node has sent before the cluster reached level 6.
+    /// Whether the write has the key of a message that went over a link, which the log does not know.
     func wentOverLinks(_ plan: WritePlan, on handle: RequestHandle) -> Bool {
-        plan.sending?.messages.allSatisfy { message in
-            guard let key = message.idempotencyKey else { return false }
-            let record: MessageRecord? = outbox.record(under: key.key, by: permissions.owner(on: handle))
-            return record?.idempotencyKey == key && record?.delivery == .reliable
-        } ?? false
+        (plan.sending?.messages ?? []).contains { message in
+            let record: MessageRecord? = message.idempotencyKey.flatMap {
+                outbox.record(under: $0.key, by: permissions.owner(on: handle))
+            }
+            return record.map { $0.delivery != .logged } ?? false
+        }
     }
 
     /// Records the messages that a write has sent. Returns true if the response waits for their delivery.

@@ -160,16 +160,17 @@ package final class Responder: LoopComponent {
         send(handle, api.problem(code, detail: detail, traits: traits, context: context))
     }
 
+    /// Returns true if it has rejected the request, because the peers no longer listen to this node.
+    package func rejectIfRemoved(_ handle: RequestHandle, _ traits: RequestTraits) -> Bool {
+        if core.isRemoved { reject(handle, .noLeader, traits, detail: policy.removalDetail) }
+        return core.isRemoved
+    }
+
     /// Returns whether a request is handled on this node; if not, it was redirected or rejected.
     func mayServeLocally(
         _ routing: Routing, _ target: [UInt8], _ traits: RequestTraits, on handle: RequestHandle
     ) -> Bool {
-        if core.isRemoved {
-            reject(
-                handle, .noLeader, traits,
-                detail: policy.removalDetail)
-            return false
-        }
+        if rejectIfRemoved(handle, traits) { return false }
         guard routing != .forward, core.raft.role != .leader else { return true }
         if core.leaderHint == nil {
             reject(handle, .noLeader, traits)

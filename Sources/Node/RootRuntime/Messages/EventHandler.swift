@@ -32,6 +32,7 @@ final class EventHandler: EnvironmentAccess {
         let layer = datagrams.events
         switch plan.action {
         case .publish(let topic, let body, let ttl):
+            if responder.rejectIfRemoved(handle, plan.traits) { return }
             clocks.tick()
             var stamp: Stamp = memberList.peerStamp(clocks.stamp)
             if core.keyspace.agreedLevel < .eventVectors { stamp.vector = nil }

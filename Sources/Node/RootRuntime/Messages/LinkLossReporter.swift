@@ -1,3 +1,4 @@
+import Gossip
 import NodeServices
 import NodeSettings
 import NodeStorage
@@ -7,38 +8,64 @@ import Store
 
 /// Leaves a gap, through the log, in each inbox whose reliable messages this node has given up.
 ///
-/// A file lists the inboxes that depend on this process's memory, and the next process does the same for
-/// them. It needs no quorum, and no response waits for it.
+/// A file records what depends on this process's memory, and the next process leaves the gaps for that. It
+/// needs no quorum, and no response waits for it.
 final class LinkLossReporter: LoopComponent {
+    /// What a restart would lose.
+    private struct Risks: Equatable {
+        var inboxes: Set<RowKey> = []
+        var hasEvents: Bool = false
+
+        static func read(_ reader: inout ByteReader) throws -> Risks {
+            Risks(
+                inboxes: Set(try [String](reading: &reader).map(RowKey.inbox)), hasEvents: try reader.bool())
+        }
+
+        func encode(into writer: inout ByteWriter) {
+            inboxes.compactMap(\.inboxName).sorted().encode(into: &writer)
+            hasEvents.encode(into: &writer)
+        }
+    }
+
     /// An inbox stays in the file for at least this long, so that a steady flow causes no writes.
     private static let linger: Instant.TimeAmount = .milliseconds(250)
+    /// A broadcast or event has normally been confirmed by this age.
+    private static let overdue: Instant.TimeAmount = .milliseconds(600)
 
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let inboxes: LinkInboxes
     private let outbox: Outbox
+    private let datagrams: DatagramTransport
     private let submitter: CommandSubmitter
     private let process: UInt64
-    private let files: AlternatingFiles<[String]>
-    /// What the file should list.
-    private var atRisk: Set<RowKey>
+    private let files: AlternatingFiles<Risks>
+    /// What the last process has recorded.
+    private let inherited: Risks
+    /// What the file should have.
+    private var risks: Risks {
+        didSet { nextWrite = min(nextWrite, now) }
+    }
     /// The inboxes that were at risk since the last review.
     private var recent: Set<RowKey> = []
     /// The inboxes whose gap is on its way through the log.
     private var reporting: Set<RowKey> = []
     private var nextReview: Instant
     private var nextWrite: Instant = .never
-    private var isChanged: Bool = false
 
     init(services: RequestServices) {
         (environment, core, inboxes) = (services.environment, services.core, services.inboxes)
-        (outbox, submitter, process) = (services.outbox, services.submitter, services.shared.processID)
+        (outbox, datagrams, submitter) = (services.outbox, services.datagrams, services.submitter)
+        process = services.shared.processID
         files = AlternatingFiles(
-            "inboxes", in: environment.configuration.dataDirectory, pool: services.shared.workers.maintenance,
-            encode: { $0.encode(into: &$1) }, decode: { try [String](reading: &$0) })
-        atRisk = Set((files.durable() ?? []).map(RowKey.inbox))
-        outbox.losses.formUnion(atRisk)
-        nextReview = atRisk.isEmpty ? .never : .zero
+            "volatile", in: environment.configuration.dataDirectory,
+            pool: services.shared.workers.maintenance,
+            encode: { $0.encode(into: &$1) }, decode: Risks.read)
+        inherited = files.durable() ?? Risks()
+        risks = inherited
+        nextReview = inherited == Risks() ? .never : .zero
+        outbox.losses.formUnion(inherited.inboxes)
+        if inherited.hasEvents { datagrams.events.beginWithGap(at: environment.now) }
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -49,38 +76,52 @@ final class LinkLossReporter: LoopComponent {
         }
     }
 
+    func scheduleReview() { nextReview = min(nextReview, now + Self.linger) }
+
     func addRisk(to row: RowKey) {
         recent.insert(row)
-        if atRisk.insert(row).inserted { (isChanged, nextWrite) = (true, now) }
-        nextReview = min(nextReview, now + Self.linger)
+        if !risks.inboxes.contains(row) { risks.inboxes.insert(row) }
+        scheduleReview()
     }
 
     func messageArrived(for name: String) {
-        if !isKnownToLog(name) { addRisk(to: .inbox(name)) }
-        nextReview = min(nextReview, now + Self.linger)
+        if isKnownToLog(name) { scheduleReview() } else { addRisk(to: .inbox(name)) }
     }
 
-    /// Lists exactly the inboxes that lose messages, when the node stops.
-    func storeFinalList() {
-        let names: [String] = Self.names(dependent)
-        if files.isWriting || files.durable() ?? [] != names { try? files.write(names) }
+    /// Records exactly what is lost, when the node stops.
+    func storeFinalRisks() {
+        let final: Risks = currentRisks(olderThan: .zero)
+        if files.isWriting || files.durable() ?? Risks() != final { try? files.write(final) }
     }
 
     /// ``LinkMessageReporter`` has made a record, which also outlasts this node's disk.
     private func isKnownToLog(_ name: String) -> Bool { core.keyspace.inbox(name)?.linkProcess == process }
 
-    private var dependent: Set<RowKey> {
-        let held: [String] = inboxes.names.filter { inboxes[$0].hasUnread && !isKnownToLog($0) }
-        return reporting.union(outbox.losses).union(outbox.awaitedInboxes).union(held.map(RowKey.inbox))
+    /// Broadcasts and events count only from an age on. Otherwise any crash would leave gaps at all nodes.
+    private func currentRisks(olderThan age: Instant.TimeAmount) -> Risks {
+        let time: Instant = Instant(nanoseconds: now.nanoseconds - age.nanoseconds)
+        let names: [String] =
+            inboxes.names.filter { !isKnownToLog($0) }
+            + datagrams.links.peersAwaitingBroadcasts(sentBy: time).map(name(of:))
+        return Risks(
+            inboxes: reporting.union(outbox.losses).union(outbox.awaitedInboxes).union(
+                names.map(RowKey.inbox)),
+            hasEvents: datagrams.events.events.hasUnspreadEvents(publishedBy: time))
     }
 
-    private static func names(_ rows: Set<RowKey>) -> [String] { rows.compactMap(\.inboxName).sorted() }
-
     private func review() {
-        if core.keyspace.hasInboxes { Self.names(outbox.losses.subtracting(reporting)).forEach(report) }
-        let current: Set<RowKey> = dependent.union(exchange(&recent, with: []))
-        if current != atRisk { (atRisk, isChanged, nextWrite) = (current, true, now) }
-        nextReview = atRisk.isEmpty ? .never : now + Self.linger
+        if core.keyspace.hasInboxes {
+            outbox.losses.subtracting(reporting).compactMap(\.inboxName).sorted().forEach(report)
+        } else {
+            // Level 5 has no gaps, but a node that has just started may not know its level yet.
+            outbox.losses.formIntersection(inherited.inboxes)
+        }
+        var current: Risks = currentRisks(olderThan: Self.overdue)
+        current.inboxes.formUnion(exchange(&recent, with: []))
+        if current != risks { risks = current }
+        let isIdle: Bool =
+            risks == Risks() && inboxes.byteCount == 0 && currentRisks(olderThan: .zero) == risks
+        nextReview = isIdle ? .never : now + Self.linger
     }
 
     private func report(_ name: String) {
@@ -95,10 +136,10 @@ final class LinkLossReporter: LoopComponent {
     }
 
     private func write() {
-        if !files.isWriting, exchange(&isChanged, with: false) || files.hasFailed {
-            files.writeInBackground(Self.names(atRisk))
+        if !files.isWriting {
+            guard files.durable() ?? Risks() != risks else { return nextWrite = .never }
+            files.writeInBackground(risks)
         }
-        let isDone: Bool = !files.isWriting && !files.hasFailed && !isChanged
-        nextWrite = isDone ? .never : now + (files.hasFailed ? .seconds(1) : .milliseconds(5))
+        nextWrite = now + (files.hasFailed ? .seconds(1) : .milliseconds(5))
     }
 }

@@ -20,6 +20,7 @@ final class LinkMessageReporter: LoopComponent {
     /// The participants that have or need a record, each with the time until which it does.
     private var watched: [RowKey: Instant] = [:]
     private var reporting: Set<RowKey> = []
+    private var confirmed: Set<RowKey> = []
     private var deadline: Instant = .never
     private var hasScanned: Bool = false
 
@@ -50,6 +51,9 @@ final class LinkMessageReporter: LoopComponent {
         (watched[.inbox(name)], deadline) = (now, now)
     }
 
+    /// Whether the log has this process's record, or had it until the participant moved or ended.
+    func hadRecord(of name: String) -> Bool { confirmed.contains(.inbox(name)) }
+
     func stateReplaced() {
         for inbox in core.keyspace.inboxes(limit: .max) { inboxChanged(inbox.name) }
     }
@@ -62,19 +66,22 @@ final class LinkMessageReporter: LoopComponent {
         for name in watched.keys.compactMap(\.inboxName).sorted() {
             let row: RowKey = .inbox(name)
             guard let until = watched[row], !reporting.contains(row) else { continue }
-            let isHolding: Bool = now < until || inboxes[name].hasUnread
+            let isHolding: Bool = now < until || inboxes[name].messages.contains { $0.item.passedBy.isEmpty }
             let recorded: UInt64 = core.keyspace.inbox(name)?.linkProcess ?? 0
             guard isHome(of: name), isHolding || recorded != 0 else {
                 watched[row] = nil
+                confirmed.remove(row)
                 continue
             }
             guard core.keyspace.hasInboxes, recorded != (isHolding ? process : 0) else { continue }
             reporting.insert(row)
+            confirmed.remove(row)
             let action: ReportLinkMessages = ReportLinkMessages {
                 ($0.inbox, $0.home, $0.process, $0.isHolding) = (name, configuration.name, process, isHolding)
             }
-            submitter.submitInternal(action, deadline: now + .seconds(5)) { [weak self] _ in
+            submitter.submitInternal(action, deadline: now + .seconds(5)) { [weak self] result in
                 self?.reporting.remove(row)
+                if isHolding, case .success = result { self?.confirmed.insert(row) }
             }
         }
         deadline = watched.isEmpty ? .never : now + Self.interval

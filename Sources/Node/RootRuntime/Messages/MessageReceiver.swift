@@ -55,6 +55,7 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
             return
         }
         guard let origin else { return }
+        if !isHere, !mayRepeat { outbox.addLoss(.inbox(name)) }
         sendReceipt(origin, Receipt(verdict: isHere ? .full : .absent, inbox: name, ids: [message.id]))
     }
 
@@ -147,8 +148,10 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
     }
 
     /// Called when a participant is added, removed or moved. Drops its messages unless this node is its home.
-    func participantChanged(_ name: String) {
+    /// Unless the log knew of them, their gap is still to be reported.
+    func participantChanged(_ name: String, hadRecord: Bool) {
         guard directory.home(of: name) != memberList.localID else { return }
+        if !hadRecord, !inboxes[name].messages.isEmpty { outbox.addLoss(.inbox(name)) }
         settle(inboxes.remove(inboxes[name].messages, from: name), in: name, .absent)
     }
 }

@@ -48,6 +48,7 @@ final class MessageSender: EnvironmentAccess {
     /// Sends a message. If a recipient is unknown, the node first catches up with the leader, unless it has
     /// just done so (`isCurrent`).
     func send(_ plan: MessagePlan, on handle: RequestHandle, isCurrent: Bool) {
+        if responder.rejectIfRemoved(handle, plan.traits) { return }
         let user = permissions.owner(on: handle)
         if let record = plan.idempotencyKey.flatMap({ outbox.record(under: $0.key, by: user) }) {
             return respondToRetry(plan, record, on: handle)
@@ -55,6 +56,12 @@ final class MessageSender: EnvironmentAccess {
         if !isCurrent, unknownRecipient(in: plan) != nil {
             let token = core.pending.insert(.message(handle, plan))
             return core.requestReadIndex(token: token, deadline: now + .seconds(5))
+        }
+        if plan.names.count == 1, let name = unknownRecipient(in: plan),
+            let home = core.keyspace.participant(name)?.home
+        {
+            let detail: String = "the participant's home, \(home), was removed: it must register again"
+            return responder.reject(handle, .participantNotFound, plan.traits, detail: detail)
         }
         do throws(LinkRejection) {
             let record = try post(plan, by: user, tracer.trace(of: handle))
@@ -90,6 +97,7 @@ final class MessageSender: EnvironmentAccess {
     func send(
         _ plans: [MessagePlan], _ traits: RequestTraits, on handle: RequestHandle, isCurrent: Bool
     ) {
+        if responder.rejectIfRemoved(handle, traits) { return }
         let user = permissions.owner(on: handle)
         let known = plans.map { plan in plan.idempotencyKey.flatMap { outbox.record(under: $0.key, by: user) }
         }
@@ -198,6 +206,7 @@ final class MessageSender: EnvironmentAccess {
 
     /// Broadcasts a message that needs no total order.
     func broadcast(_ plan: BroadcastPlan, on handle: RequestHandle) {
+        if responder.rejectIfRemoved(handle, plan.traits) { return }
         let id = core.nextRequestID()
         clocks.tick()
         let stampedMessage = StampedMessage(

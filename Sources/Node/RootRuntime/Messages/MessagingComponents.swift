@@ -25,5 +25,7 @@ struct MessagingComponents {
             lossReporter?.messageArrived(for: name)
         }
         services.outbox.onRisk = { [weak lossReporter] in lossReporter?.addRisk(to: $0) }
+        services.datagrams.links.onBroadcast = { [weak lossReporter] in lossReporter?.scheduleReview() }
+        services.datagrams.events.onPublication = { [weak lossReporter] in lossReporter?.scheduleReview() }
     }
 }

@@ -54,7 +54,8 @@ extension InboxGap {
     fileprivate var explanation: String {
         switch self {
         case .retention: "atomic broadcasts were removed before they were acknowledged"
-        case .homeChanged: "messages that were not logged may have been left at an earlier home"
+        case .homeChanged:
+            "messages that were not logged may have been lost in a restart, a move or an expiry"
         case .inboxFull: "messages that were not logged arrived while the inbox was full"
         case .undelivered: "messages that were not logged may have been lost"
         }

@@ -68,7 +68,9 @@ package struct TopicReader: Sendable {
         case .success(let place):
             // A stale replica may not have reached the offset yet.
             let isAhead: Bool = place.after > place.sequence.last && context.consistency == .linearizable
-            return isAhead ? unreached(place.after) : nil
+            let isAbandoned: Bool =
+                place.after == after && keyspace.isAbandoned(place.after, in: place.sequence)
+            return isAhead || isAbandoned ? unreached(place.after) : nil
         }
     }
 

@@ -13,6 +13,7 @@ final class Machine {
     var server: SimulatedProcess?
     let disk: Volume
     var dataDirectory: String
+    var lostDisks: Int = 0
     var diskCapacity: Int = 4 << 30
     var syncLatency: Instant.TimeAmount
     /// Replaces `syncLatency` for the log of `default`, so that the syncs of other files can overtake it.

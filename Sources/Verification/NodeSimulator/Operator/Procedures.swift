@@ -106,6 +106,7 @@ final class Procedures {
             let hosted: Set<String> = cluster.replicas(on: machine)
             if replacesDisks {
                 try machine.disk.remove(machine.dataDirectory)
+                machine.lostDisks += 1
                 machine.syncLatency = scheduler.plan.duration(.milliseconds(1), Self.newDiskLatency)
             }
             try await scheduler.sleep(upTo: .seconds(1))

@@ -17,7 +17,8 @@ final class InboxWorkload: Workload {
     private var count: Int = 0
     /// The accepted messages that have not arrived, and that no later gap stands for.
     private var expected: Set<Int> = []
-    private var accepted: Set<Int> = []
+    /// The node that has accepted each message, and how many disks it had lost by then.
+    private var accepted: [Int: (node: Machine, lostDisks: Int)] = [:]
     /// By ID, because an item comes again until its acknowledgement has succeeded.
     private var seen: Set<String> = []
     private var delivered: Set<Int> = []
@@ -63,7 +64,7 @@ final class InboxWorkload: Workload {
         let response: Response = try await client.send(
             Request("POST /messages/\(name)\(query)", "\(number) \(padding)"), to: sender)
         guard response.isSuccess else { return _ = expected.remove(number) }
-        accepted.insert(number)
+        accepted[number] = (sender, sender.lostDisks)
         guard usesLinks else { return }
         spawn { [self] _ in
             try await scheduler.sleep(for: Self.storingTime)
@@ -79,6 +80,7 @@ final class InboxWorkload: Workload {
                 scheduler.now < cluster.recoveryDeadline(since: progressAt),
                 "\(name) gets neither the accepted messages \(expected.sorted().prefix(9)) nor a gap")
             try await scheduler.sleep(upTo: .milliseconds(800))
+            if usesLinks { expected = expected.filter(isRemembered) }
             guard isReading else { continue }
             let page: Response = try await client.send(Request("GET /inbox/\(name)?max=40"), to: home)
             let items: [JSONValue] = page.json["items"]?.elements ?? []
@@ -89,6 +91,12 @@ final class InboxWorkload: Workload {
                 try await client.send(Request("POST /inbox/\(name)/ack?id=\(gap)"), to: home)
             }
         }
+    }
+
+    /// Only the sender's disk knows of a message that is still on a link.
+    private func isRemembered(_ number: Int) -> Bool {
+        guard let (node, lostDisks) = accepted[number] else { return true }
+        return node.lostDisks == lostDisks && cluster.members.contains { $0 === node }
     }
 
     private func receive(_ item: JSONValue) throws {
@@ -102,7 +110,7 @@ final class InboxWorkload: Workload {
         try Invariant.inbox.require(delivered.insert(number).inserted, "\(name) gets \(number) twice")
         expected.remove(number)
         // A request without a response may still be sent later, so its order is undefined.
-        guard accepted.contains(number) else { return }
+        guard accepted[number] != nil else { return }
         let earlier: Int = last.updateValue(number, forKey: usesLinks ? item["from"]?.string ?? "" : "") ?? 0
         try Invariant.inbox.require(earlier < number, "\(name) gets \(number) after \(earlier)")
     }

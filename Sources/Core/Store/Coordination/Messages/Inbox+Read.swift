@@ -38,8 +38,8 @@ extension Keyspace {
         let name: String = recipient.inbox
         guard hasInboxes else { return coordination.forEachLevel5Message(in: name, after: offset, body) }
         let hasHeld: Bool = !coordination.keys(RowKey(.heldMessage, name), limit: 1).isEmpty
-        func visit(_ message: SequenceMessage) -> Bool {
-            hasHeld && coordination.contains(RowKey(.heldMessage, name, message.offset)) || body(message)
+        func isHeld(_ offset: UInt64) -> Bool {
+            hasHeld && coordination.contains(RowKey(.heldMessage, name, offset))
         }
         func nextBroadcast(after offset: UInt64) -> SequenceMessage? {
             recipient.isNode ? coordination.nextBroadcast(to: name, after: offset, at: lastTime) : nil
@@ -48,14 +48,17 @@ extension Keyspace {
         var continues: Bool = true
         func visitBroadcasts(before end: UInt64) {
             while continues, let next = broadcast, next.offset < end {
-                continues = visit(next)
+                continues = isHeld(next.offset) || body(next)
                 broadcast = continues ? nextBroadcast(after: next.offset) : nil
             }
         }
         if let messages = inbox(name)?.messages {
-            coordination.forEach(in: messages, after: offset) { message in
-                visitBroadcasts(before: message.offset)
-                continues = continues && visit(message)
+            coordination.forEach(messages.prefix, after: messages.row(at: offset)) { key, value in
+                visitBroadcasts(before: key.lastNumber)
+                guard continues, !isHeld(key.lastNumber) else { return continues }
+                var message: SequenceMessage = Coordination.decode(value)
+                message.offset = key.lastNumber
+                continues = body(message)
                 return continues
             }
         }

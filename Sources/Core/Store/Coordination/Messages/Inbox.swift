@@ -205,7 +205,13 @@ extension Coordination {
     /// Handles an expired timer, which has already been removed.
     mutating func fire(_ timer: InboxTimer) {
         switch timer {
-        case .retention(let name): clearInbox(name, keepsExpiring: true)
+        case .retention(let name):
+            let isNode: Bool = value(RowKey(.members), as: ClusterMembers.self)?.member(named: name) != nil
+            if isNode {
+                setRetention(ofInbox: name, isRunning: false)
+            } else {
+                clearInbox(name, keepsExpiring: true)
+            }
         case .hold(let name, let offsets):
             for offset in offsets { remove(RowKey(.heldMessage, name, offset)) }
             notifications.append(.changed(.inbox(name)))
@@ -224,11 +230,14 @@ extension Keyspace {
             coordination.setRetention(ofInbox: member.name, isRunning: false)
         }
         for member in memberList.active where !new.contains(member.name) {
-            if hosts.contains(member.id) {
+            let isExpiry: Bool = hosts.contains(member.id)
+            if !isExpiry { coordination.removeBroadcastCursor(of: member.name) }
+            // The node may have taken the name of a participant.
+            guard participant(member.name) == nil else { continue }
+            if isExpiry {
                 coordination.setRetention(ofInbox: member.name, isRunning: true)
             } else {
                 coordination.clearInbox(member.name)
-                coordination.removeBroadcastCursor(of: member.name)
             }
         }
     }

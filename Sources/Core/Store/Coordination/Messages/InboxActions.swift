@@ -126,18 +126,12 @@ package struct AcknowledgeChannel: ParticipantAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ParticipantOutcome {
         let (name, offsets): (String, [UInt64]) = (acknowledgement.inbox, acknowledgement.offsets)
-        let passesBroadcasts: Bool =
-            state.memberList.member(named: name) != nil
-            && offsets.contains {
-                state.coordination.isBroadcastGap($0, of: name) && !state.hasMessage(at: $0, in: name)
-            }
+        let gap: UInt64? = offsets.filter {
+            state.coordination.isBroadcastGap($0, of: name) && !state.hasMessage(at: $0, in: name)
+        }.max()
         let count: Int = state.coordination.removeMessages(at: offsets, in: name, wasTaken: true, by: channel)
-        // All channels share one cursor in the broadcasts, so the others get the gap in the inbox.
-        if passesBroadcasts {
-            let gap: SequenceMessage = .gap(
-                .retention, at: state.coordination.nextToken(), time: state.lastTime)
-            let offset: UInt64 = state.coordination.add(gap, to: name)
-            state.coordination.removeMessages(at: [offset], in: name, wasTaken: true, by: channel)
+        if let gap, state.memberList.member(named: name) != nil {
+            state.coordination.keepBroadcastGap(at: gap, in: name, passedBy: channel, time: state.lastTime)
         }
         return .consumed(count)
     }
@@ -242,9 +236,14 @@ package struct ReportLostMessages: AuthorizedAction {
     package var permission: RequiredPermission { RequiredPermission(.write, .participants, inbox) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TakenMessages {
-        if state.participant(inbox) != nil || state.memberList.member(named: inbox) != nil {
-            state.coordination.addGap(.undelivered, to: inbox, at: state.lastTime)
+        let exists: Bool = state.participant(inbox) != nil || state.memberList.member(named: inbox) != nil
+        let isKept: Bool = exists || state.inbox(inbox) != nil
+        guard isKept || !state.memberList.all.contains(where: { $0.name == inbox }) else {
+            return TakenMessages()
         }
+        state.coordination.addGap(.undelivered, to: inbox, at: state.lastTime)
+        // A participant whose lease has ended may register again.
+        if !isKept { state.coordination.setRetention(ofInbox: inbox, isRunning: true) }
         return TakenMessages()
     }
 }

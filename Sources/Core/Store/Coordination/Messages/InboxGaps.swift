@@ -42,6 +42,18 @@ extension Coordination {
         addGap(.homeChanged, to: name, at: time)
     }
 
+    /// All channels share one cursor in the broadcasts, so the others get its gap from the inbox.
+    mutating func keepBroadcastGap(
+        at offset: UInt64, in name: String, passedBy channel: String, time: WallTime
+    ) {
+        var inbox: Inbox = existingOrNewInbox(name)
+        let last: UInt64 = inbox.messages.last
+        append(.gap(.retention, at: offset, time: time), to: &inbox.messages, at: offset)
+        inbox.messages.last = max(last, offset)
+        _ = passGap(at: offset, in: &inbox.messages, by: channel)
+        store(inbox)
+    }
+
     /// Hides a gap from the readers of one channel. Returns false if there is none at this offset.
     mutating func passGap(at offset: UInt64, in sequence: inout MessageSequence, by channel: String) -> Bool {
         guard var gap: SequenceMessage = value(sequence.row(at: offset)), let envelope = gap.envelope,

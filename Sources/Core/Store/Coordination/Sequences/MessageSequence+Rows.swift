@@ -30,6 +30,15 @@ enum SequenceTimer: Equatable, Sendable {
     }
 }
 
+extension Keyspace {
+    /// Whether an offset is from a history that a restore has replaced, so that its reader may have missed
+    /// earlier messages. The number before a message is valid too, because it reads that message again.
+    package func isAbandoned(_ offset: UInt64, in sequence: MessageSequence) -> Bool {
+        offset > sequence.floor && offset < firstRevision.rawValue
+            && ![offset, offset + 1].contains { coordination.contains(sequence.row(at: $0)) }
+    }
+}
+
 extension Coordination {
     mutating func append(
         _ message: SequenceMessage, to sequence: inout MessageSequence, at offset: UInt64? = nil
