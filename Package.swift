@@ -223,7 +223,7 @@ let package = Package(
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "Text",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
-                "Curl", "JWT", "Workers",
+                "Curl", "JWT", "NodeStorage", "Workers",
             ]),
         target(
             "Node/NamespaceHosting",

@@ -12,7 +12,7 @@ start_all "${options[@]}"
 await_ready 1 2 3
 log_in cluster.secret
 parley() { "$PARLEY_BIN" "$@"; }
-parley role set app --allow 'read,write,acquire=participants' --allow admin=cluster >/dev/null
+parley role set app --allow 'read,write,acquire=participants' --allow 'read,write,watch=events' --allow admin=cluster >/dev/null
 parley user set app --role app >/dev/null
 token=$(parley token create --user app)
 
@@ -44,8 +44,10 @@ position=$(call 2 /events | jq -r .position)
 call 1 '/faults/partition?ttl=1m' --json '{"groups":[["n1"],["n2","n3"]]}' >/dev/null
 call 1 /events/deploy -d lost >/dev/null
 call 1 '/broadcast?abstraction=reliable' -d lost >/dev/null
-restart TERM 1
-for i in $NODES; do call "$i" /faults -X DELETE >/dev/null; done
+end TERM 1
+for i in 2 3; do call "$i" /faults -X DELETE >/dev/null; done
+start 1 "${options[@]}"
+await_ready 1
 has_event_gap() { call 2 "/events?after=$position" | json_holds '[.items[].gap] == [true]'; }
 check "an event that no peer has got leaves a gap" within 20 has_event_gap
 for i in $NODES; do

@@ -120,6 +120,7 @@ import Testing
             #expect(starts.last ?? 0 >= now + (lead ?? 0))
         }
         #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
+        catalogue.finishDeletions()
         #expect(catalogue.run(PutNamespace { $0.name = "orders" }) == nil)
         starts.append(try #require(catalogue["orders"]?.restored.countersFrom).milliseconds)
         #expect(

@@ -206,7 +206,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "Text",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
-                "Curl", "JWT", "Workers",
+                "Curl", "JWT", "NodeStorage", "Workers",
             ], ["Synchronization"]
         )
     ],

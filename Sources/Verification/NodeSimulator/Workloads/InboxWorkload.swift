@@ -4,7 +4,7 @@ import Simulator
 
 /// Sends numbered messages to one participant through all nodes, and sometimes fills its inbox.
 ///
-/// By default, each accepted message must arrive once and in order. Over a FIFO link, a gap may take its place.
+/// By default, each accepted message must arrive once and in order. Over a link, a gap may take its place.
 final class InboxWorkload: Workload {
     private static let burstSize: Int = 300
     private static let burstPadding: String = String(repeating: " ", count: 60_000)
