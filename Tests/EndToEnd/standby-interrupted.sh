@@ -8,7 +8,8 @@ put() { get -X PUT "$(url "$1")$2" -d v >/dev/null; }
 metric_is() { [ "$(get "$(url "$1")/metrics" 2>/dev/null | sed -n "s/^parley_$2 //p")" = "$3" ]; }
 is_saved() { sleep 1.5 && within 30 metric_is "$1" backup_lag_seconds 0; }
 has_exited() { ! kill -0 "${PID[$1]}" 2>/dev/null; }
-has_record() { compgen -G "$WORK/b/sites/$1.*" >/dev/null; }
+# A record counts only after its rename.
+has_record() { compgen -G "$WORK/b/sites/$1.*" | grep -qv '\.part$'; }
 serve() { NODES=$1; start "$@"; wait_ready; }
 standby() { NODES=2; start 2 "${backups[@]}" --standby --cluster-name second; }
 follow() { standby; within 30 metric_is 2 standby_ready 1; }

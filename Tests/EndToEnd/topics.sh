@@ -138,7 +138,7 @@ start 1 "${options[@]}" --cluster-name second
 await_ready 1
 same "a backup has the messages and the cursor" "two three" "$(call 1 "$billing/messages?timeout=20s" | bodies)"
 call 1 $orders -d new >/dev/null
-same "and no offset from after it skips a message" new "$(call 1 "$orders/messages?after=$lost" | bodies)"
+same "an offset from after it is refused" compacted "$(call 1 "$orders/messages?after=$lost" | jq -r .code)"
 call 1 "$billing/ack?offset=$lost&generation=$generation" -X POST >/dev/null
 same "a consumer that has outlived the restore returns to the cursor" "two three new" \
     "$(call 1 "$billing/messages?after=$lost&generation=$generation" | bodies)"

@@ -30,6 +30,8 @@ struct CoordinationGhost: Sendable {
     var level: FormatLevel
     /// The time in the log after the entry.
     var time: WallTime
+    /// The names of the members after the entry.
+    var nodes: Set<String> = []
     var leases: [Lease]
     /// The leases of the requests that wait for locks.
     var waiterLeases: [RequestID: WaiterLease] = [:]
@@ -73,6 +75,7 @@ struct CoordinationGhost: Sendable {
         self.notifications = notifications
         level = keyspace.agreedLevel
         time = keyspace.lastTime
+        nodes = Set(keyspace.memberList.active.map(\.name))
         leases = keyspace.leases(limit: 1000)
         queues = keyspace.queues(limit: 100)
         barriers = keyspace.barriers(limit: 100).map { state in

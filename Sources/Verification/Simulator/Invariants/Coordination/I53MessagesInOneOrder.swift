@@ -4,8 +4,8 @@ import Primitives
 import Store
 
 /// After every committed entry, each inbox holds the messages sent to it through the Raft log, in log order,
-/// except those that were consumed or have expired. So no message is lost or duplicated, and all inboxes
-/// agree on the order. Invariant I52 checks that messages do not expire early.
+/// except those that were consumed, have expired or were for a removed node. So no message is lost or
+/// duplicated, and all inboxes agree on the order. Invariant I52 checks that messages do not expire early.
 final class MessagesInOneOrder: CoordinationInvariant {
     static let name = "I53"
     static let summary =
@@ -28,6 +28,7 @@ final class MessagesInOneOrder: CoordinationInvariant {
     /// The lease of each participant, by name.
     private var participants: [String: String] = [:]
     private var leases: Set<String> = []
+    private var nodes: Set<String> = []
     private var lastNumber: UInt64 = 0
     /// Whether the entry that is being checked has met the rules of level 6.
     private var hasSequences = false
@@ -44,6 +45,10 @@ final class MessagesInOneOrder: CoordinationInvariant {
             default: break
             }
         }
+        if ghost.level >= FormatLevel(6) {
+            for name in nodes.subtracting(ghost.nodes) { inboxes[name] = nil }
+        }
+        nodes = ghost.nodes
         let liveLeases = Set(ghost.leases.map(\.id))
         let ended = leases.subtracting(liveLeases)
         participants = participants.filter { !ended.contains($0.value) }
