@@ -15,7 +15,7 @@ import Testing
     private func traced(_ change: (inout TracedRequest) -> Void = { _ in }) throws -> TracedRequest {
         let trace = try #require(TraceContext(traceHigh: 1, traceLow: 2, span: 3, isSampled: true))
         var request = TracedRequest(
-            trace, span: 4, method: .put, route: RouteID.putKey.index, began: .milliseconds(1_000))
+            trace, span: 4, method: .put, route: .putKey, began: .milliseconds(1_000))
         change(&request)
         return request
     }

@@ -46,7 +46,7 @@ public struct AuditedRequest: Sendable {
         // Requests with safe methods are not mutating, so they return here. The exception is a GET of an
         // inbox, which can consume messages.
         let isSafe = request.method == .get || request.method == .head || request.method == .options
-        guard let route, !isSafe || route == RouteID.readInbox.index || route == RouteID.streamInbox.index,
+        guard let route, !isSafe || route.entry.pattern.hasPrefix("/inbox/"),
             plan.isMutating, !route.entry.isRenewal
         else {
             return AuditedRequest(
@@ -98,12 +98,12 @@ extension AuditedRequest {
                 decoded.starts(with: $0.utf8) && decoded.dropFirst($0.utf8.count).elementsEqual(key)
             }
         }
-        if route == RouteID.deleteKeys.index, let parameters = try? Parameters(query, of: route.entry) {
+        if route.entry.name == "deleteKeys", let parameters = try? Parameters(query, of: route.entry) {
             if let prefix = parameters[.prefix] { return key.starts(with: prefix) }
             return KeyRange(start: parameters[.start] ?? [], end: parameters[.end]).contains(key)
         }
         // An import whose client has left goes on with keys that are not known yet.
-        return route == RouteID.importKeys.index && details.changedKeys == nil || details.mayChange(key)
+        return route.entry.name == "importKeys" && details.changedKeys == nil || details.mayChange(key)
     }
 }
 

@@ -56,7 +56,7 @@ extension HTTPAPI {
     /// Whether the route serves this method without credentials. `HEAD /leader` is public because load
     /// balancers probe it, and it reveals less than the public `/health`.
     package static func isPublic(_ method: HTTP.Method, _ route: RouteIndex) -> Bool {
-        route.entry.authorization == .anonymous || method == .head && route == RouteID.leader.index
+        route.entry.authorization == .anonymous || method == .head && route == .leader
     }
 
     /// Returns the request's timeout without reading its body.

@@ -1,138 +1,128 @@
-// Routes that each node serves itself: messages, events, clocks, faults, cluster status and probes.
+// Routes for a node's view of itself and the cluster, its probes, and leadership transfers.
 
 import HTTP
+import Primitives
 import Store
 
 extension RouteEntry {
     static let nodes: [RouteEntry] = [
-        route(.snapshotState, .post, "/state/snapshot", .read(.participants), [.timeout])
-            .errors(.contentTooLarge),
-        route(
-            .state, .get, "/state", .read(.cluster),
+        RouteEntry(
+            "state", .get, "/state", .read(.cluster),
             Parameter.freshness + [.node, .watch, .from, .after, .max, .wait]
-        )
+        ) { api, request throws(Problem) in
+            let node = try request.parameters.text(.node)
+            if let node, !api.settings.memberNames.contains(node) {
+                throw Problem(.memberNotFound, "there is no member '\(readable(node.utf8))'")
+            }
+            if try request.parameters.flag(.watch), node ?? api.settings.nodeName == api.settings.nodeName {
+                return try api.planTransitions(request)
+            }
+            try request.parameters.require(.watch, for: .from, .after, .max, .wait)
+            return try api.planLocal(.state(node: node), request)
+        }
         .parameter(.wait, .streamDuration)
         .parameter(.after, .streamPosition)
         .errors(.memberNotFound, .compacted, .tooManyWatchers),
-        route(.sendMessage, .post, "/messages", .write(.participants, .recipients), Parameter.sending)
-            .parameter(.wait, .init(.choice(["ack"])))
-            .parameter(.ttl, .init(.duration(1...Int64(Store.Limits.messageMilliseconds))))
-            .parameter(.key, .init(.text(bytes: 1...IdempotencyKey.maxBytes)))
-            .errors(.badJSON, .invalid, .participantNotFound, .queueFull),
-        route(.sendMessageTo, .post, "/messages/{name}", .write(.participants), Parameter.sending)
-            .parameter(.wait, .init(.choice(["ack"])))
-            .parameter(.ttl, .init(.duration(1...Int64(Store.Limits.messageMilliseconds))))
-            .parameter(.key, .init(.text(bytes: 1...IdempotencyKey.maxBytes)))
-            .errors(.participantNotFound, .invalid, .queueFull),
-        route(.showMessage, .get, "/messages/{name}", .authenticated)
-            .errors(.messageNotFound),
-        route(
-            .broadcast, .post, "/broadcast", .write(.participants),
-            [.abstraction, .channel, .from] + Parameter.routing
-        )
-        .errors(.queueFull),
-        route(
-            .readInbox, .get, "/inbox/{participant}", .acquire(.participants),
-            [.wait, .max, .channel, .ack, .timeout]
-        )
-        .parameter(.wait, .cappedWait)
-        .parameter(.max, .init(.count(upTo: 1_000), default: "10"))
-        .errors(.participantNotFound),
-        route(
-            .streamInbox, .get, "/inbox/{participant}/stream", .acquire(.participants),
-            [.wait, .max, .channel, .ack]
-        )
-        .parameter(.wait, .streamDuration)
-        .errors(.participantNotFound, .tooManyWatchers),
-        route(
-            .acknowledgeInbox, .post, "/inbox/{participant}/ack", .acquire(.participants),
-            [.id, .upto, .channel, .timeout]
-        )
-        .errors(.participantNotFound),
-        route(.publishEvent, .post, "/events/{name}", .write(.events), [.ttl, .scope, .timeout])
-            .parameter(.ttl, .init(.duration(1...86_400_000), default: "1h")),
-        route(
-            .listEvents, .get, "/events", .watch(.events, .parameter(.topic)),
-            [.topic, .from, .after, .max, .wait]
-        )
-        .parameter(.wait, .streamDuration)
-        .parameter(.after, .init(.anyText))
-        .errors(.compacted, .tooManyWatchers),
-        route(.showEvent, .get, "/events/{name}", .read(.events, .some))
-            .errors(.eventNotFound),
-        route(.specifications, .get, "/spec", .anonymous),
-        route(.specification, .get, "/spec/{algorithm}", .anonymous)
-            .errors(.noSuchRoute),
-        route(
-            .transitions, .get, "/transitions", .read(.cluster),
-            [.algorithm, .subject, .from, .after, .max, .wait]
-        )
-        .parameter(.wait, .streamDuration)
-        .parameter(.after, .streamPosition)
-        .errors(.compacted, .tooManyWatchers),
-        route(.gossip, .get, "/gossip", .read(.cluster)),
-        route(.detector, .get, "/detector", .read(.cluster)),
-        route(.clock, .get, "/clock", .read(.cluster)),
-        route(.clockNow, .get, "/clock/now", .read(.cluster), [.uncertainty]),
-        route(.clockSkew, .get, "/clock/skew", .read(.cluster)),
-        route(.tickClock, .post, "/clock/tick", .write(.cluster), [.timeout]),
-        route(.observeClock, .post, "/clock/observe", .write(.cluster), [.timeout])
-            .errors(.badJSON, .invalid),
-        route(.compareClocks, .post, "/clock/compare", .authenticated, [.timeout])
-            .errors(.badJSON, .invalid),
-        route(.listFaults, .get, "/faults", .read(.cluster))
-            .errors(.featureDisabled),
-        route(.setLinkFault, .put, "/faults/links/{from}/{to}", .admin(.cluster), [.ttl, .timeout])
-            .parameter(.ttl, .init(.duration(1...600_000)))
-            .errors(.badJSON, .invalid, .featureDisabled, .memberNotFound, .tooManyFaults),
-        route(.partition, .post, "/faults/partition", .admin(.cluster), [.ttl, .timeout])
-            .parameter(.ttl, .init(.duration(1...600_000)))
-            .errors(.badJSON, .invalid, .featureDisabled, .memberNotFound, .tooManyFaults),
-        route(.pauseNode, .post, "/faults/nodes/{node}/pause", .admin(.cluster), [.for, .timeout])
-            .errors(.featureDisabled, .memberNotFound, .invalid, .tooManyFaults),
-        route(
-            .slowDisk, .post, "/faults/nodes/{node}/disk", .admin(.cluster), [.delay, .ttl, .timeout]
-        )
-        .parameter(.ttl, .init(.duration(1...600_000), .requiredButUndeclared))
-        .parameter(.delay, .init(.duration(1...10_000), .requiredButUndeclared))
-        .errors(.featureDisabled, .memberNotFound, .invalid, .tooManyFaults),
-        route(.healFaults, .delete, "/faults", .admin(.cluster), [.timeout])
-            .errors(.featureDisabled),
-        route(.healFault, .delete, "/faults/{id}", .admin(.cluster), [.timeout])
-            .errors(.featureDisabled, .faultNotFound),
-        route(.doctor, .get, "/doctor", .read(.cluster)),
-        route(.cluster, .get, "/cluster", .read(.cluster), Parameter.freshness),
-        route(.members, .get, "/members", .read(.cluster), Parameter.freshness),
-        route(.member, .get, "/members/{name}", .read(.cluster), Parameter.freshness)
-            .errors(.memberNotFound),
-        route(.leader, .get, "/leader", .read(.cluster), Parameter.freshness + [.here]),
-        route(
-            .transferLeadership, .post, "/leader/transfer", .admin(.cluster),
+        local("gossip", .get, "/gossip", .read(.cluster), view: .gossip),
+        local("detector", .get, "/detector", .read(.cluster), view: .detector),
+        local("doctor", .get, "/doctor", .read(.cluster), view: .doctor),
+        local("cluster", .get, "/cluster", .read(.cluster), Parameter.freshness, view: .cluster),
+        local("members", .get, "/members", .read(.cluster), Parameter.freshness, view: .members),
+        local("member", .get, "/members/{name}", .read(.cluster), Parameter.freshness) {
+            _, request throws(Problem) in
+            .member(try request.name("member name"))
+        }
+        .errors(.memberNotFound),
+        local("leader", .get, "/leader", .read(.cluster), Parameter.freshness + [.here]) {
+            _, request throws(Problem) in
+            // Other methods are the probes of load balancers, which ask whether this node is the leader.
+            .leader(onlyHere: try request.parameters.flag(.here) || request.http.method != .get)
+        },
+        RouteEntry(
+            "transferLeadership", .post, "/leader/transfer", .admin(.cluster),
             [.to, .wait] + Parameter.routing
-        )
+        ) { api, request throws(Problem) in
+            let parameters: Parameters = request.parameters
+            let timeout: Instant.TimeAmount = try api.timeout(parameters)
+            let wait: Instant.TimeAmount? = try parameters.duration(
+                .wait, maximum: api.settings.limits.maximumTimeout, orZero: false)
+            return .transfer(
+                TransferPlan(
+                    to: try parameters.text(.to), wait: wait ?? timeout, routing: try api.routing(parameters),
+                    traits: request.traits, target: request.target))
+        }
         .parameter(.wait, .init(.timeout))
         .errors(.memberNotFound, .transferRefused),
-        route(.raft, .get, "/raft", .read(.cluster), Parameter.freshness),
-        route(.raftLog, .get, "/raft/log", .admin(.cluster), [.from, .limit])
-            .parameter(.from, .startPosition),
-        route(.raftTransitions, .get, "/raft/transitions", .read(.cluster), [.limit, .wait])
-            .parameter(.wait, .cappedWait),
+        local("raft", .get, "/raft", .read(.cluster), Parameter.freshness, view: .raft),
+        local("raftLog", .get, "/raft/log", .admin(.cluster), [.from, .limit]) { _, request throws(Problem) in
+            .raftLog(
+                from: try request.parameters.number(.from, in: 1...(.max)).map { LogIndex($0) },
+                limit: try recordLimit(request))
+        }
+        .parameter(.from, .startPosition),
+        local("raftTransitions", .get, "/raft/transitions", .read(.cluster), [.limit, .wait]) {
+            api, request throws(Problem) in
+            .transitions(
+                limit: try recordLimit(request),
+                wait: try request.parameters.duration(.wait, maximum: api.settings.limits.maximumWait))
+        }
+        .parameter(.wait, .cappedWait),
     ]
 
     static let probes: [RouteEntry] = [
-        route(.livez, .get, "/livez", .anonymous, [.verbose, .exclude]),
-        route(.livezCheck, .get, "/livez/{check}", .anonymous)
-            .errors(.noSuchRoute),
-        route(.readyz, .get, "/readyz", .anonymous, [.verbose, .exclude]),
-        route(.readyzCheck, .get, "/readyz/{check}", .anonymous)
-            .errors(.noSuchRoute),
-        route(.startupz, .get, "/startupz", .anonymous, [.verbose, .exclude]),
-        route(.startupzCheck, .get, "/startupz/{check}", .anonymous)
-            .errors(.noSuchRoute),
-        route(.health, .get, "/health", .anonymous, [.full]),
-        route(.metrics, .get, "/metrics", .anonymous),
-        route(.metricsHistory, .get, "/metrics/history", .authenticated),
-        route(.clusterMetrics, .get, "/metrics/cluster", .read(.cluster)),
-        route(.workMetrics, .get, "/metrics/work", .authenticated, Parameter.freshness),
+        local("livez", .get, "/livez", .anonymous, [.verbose, .exclude]) { _, request throws(Problem) in
+            .probe(try probe(.livez, request))
+        },
+        local("livezCheck", .get, "/livez/{check}", .anonymous) { _, request throws(Problem) in
+            .probe(try probe(.livez, request))
+        }
+        .errors(.noSuchRoute),
+        local("readyz", .get, "/readyz", .anonymous, [.verbose, .exclude]) { _, request throws(Problem) in
+            .probe(try probe(.readyz, request))
+        },
+        local("readyzCheck", .get, "/readyz/{check}", .anonymous) { _, request throws(Problem) in
+            .probe(try probe(.readyz, request))
+        }
+        .errors(.noSuchRoute),
+        local("startupz", .get, "/startupz", .anonymous, [.verbose, .exclude]) { _, request throws(Problem) in
+            .probe(try probe(.startupz, request))
+        },
+        local("startupzCheck", .get, "/startupz/{check}", .anonymous) { _, request throws(Problem) in
+            .probe(try probe(.startupz, request))
+        }
+        .errors(.noSuchRoute),
+        local("health", .get, "/health", .anonymous, [.full]) { _, request throws(Problem) in
+            .health(full: try request.parameters.flag(.full) || accepts("application/health+json", request))
+        },
+        local("metrics", .get, "/metrics", .anonymous) { _, request in
+            .metrics(openMetrics: accepts("application/openmetrics-text", request))
+        },
+        local("metricsHistory", .get, "/metrics/history", .authenticated, view: .metricsHistory),
+        local("clusterMetrics", .get, "/metrics/cluster", .read(.cluster), view: .clusterMetrics),
+        RouteEntry("workMetrics", .get, "/metrics/work", .authenticated, Parameter.freshness) {
+            api, request throws(Problem) in
+            try api.planWorkMetrics(request)
+        },
     ]
+
+    private static func accepts(_ type: String, _ request: RequestContext) -> Bool {
+        request.http.fieldText("accept")?.lowercased().contains(type) ?? false
+    }
+
+    private static func recordLimit(_ request: RequestContext) throws(Problem) -> Int {
+        try request.parameters.number(.limit, in: 1...10_000).map { Int($0) } ?? 100
+    }
+
+    private static func probe(_ kind: ProbeQuery.Kind, _ request: RequestContext) throws(Problem)
+        -> ProbeQuery
+    {
+        var query = ProbeQuery(kind: kind)
+        if !request.capture.isEmpty { query.check = try request.name("check name") }
+        query.isFromKubelet = request.http.fieldText("user-agent")?.hasPrefix("kube-probe/") == true
+        query.isVerbose = try request.parameters.flag(.verbose)
+        if let excluded = try request.parameters.text(.exclude) {
+            query.excluded = excluded.split(separator: ",").map(String.init)
+        }
+        return query
+    }
 }

@@ -71,18 +71,6 @@ extension HTTPAPI {
                 render(name, displayID: shown, keyspace: keyspace, traits: plan.traits, context: context))
         case .query(let readQuery):
             return readQuery.render(self, keyspace, plan.traits, context, canWait)
-        case .tasks(let query):
-            return render(
-                query, keyspace: keyspace, traits: plan.traits, context: context, canWait: canWait)
-        case .jobs(let query):
-            return render(
-                query, keyspace: keyspace, traits: plan.traits, context: context, canWait: canWait)
-        case .participants(let query):
-            return .response(render(query, keyspace: keyspace, traits: plan.traits, context: context))
-        case .locks(let query):
-            return .response(render(query, keyspace: keyspace, traits: plan.traits, context: context))
-        case .leases(let query):
-            return .response(render(query, keyspace: keyspace, traits: plan.traits, context: context))
         case .difference(let query):
             guard context.isOffloaded else { return .offload }
             return .response(render(query, keyspace: keyspace, traits: plan.traits, context: context))

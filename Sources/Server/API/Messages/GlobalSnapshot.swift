@@ -5,20 +5,27 @@ import JSON
 import Primitives
 import Store
 
+extension RouteEntry {
+    static let snapshots: [RouteEntry] = [
+        RouteEntry("snapshotState", .post, "/state/snapshot", .read(.participants), [.timeout]) {
+            api, request throws(Problem) in
+            let query: ReadQuery = ReadQuery { api, keyspace, traits, context, _ in
+                guard context.isOffloaded else { return .offload }
+                return .response(api.snapshot(of: keyspace, traits, context))
+            }
+            return .read(
+                ReadPlan(
+                    target: .query(query), freshness: try api.freshness(request.parameters),
+                    traits: request.traits))
+        }
+        .errors(.contentTooLarge)
+    ]
+}
+
 extension HTTPAPI {
     private static let maxSnapshotBytes: Int = 64 << 20
 
-    func planSnapshot(_ request: RequestContext) throws(Problem) -> Plan {
-        let query: ReadQuery = ReadQuery { api, keyspace, traits, context, _ in
-            guard context.isOffloaded else { return .offload }
-            return .response(api.snapshot(of: keyspace, traits, context))
-        }
-        return .read(
-            ReadPlan(
-                target: .query(query), freshness: try freshness(request.parameters), traits: request.traits))
-    }
-
-    private func snapshot(of keyspace: Keyspace, _ traits: RequestTraits, _ context: ResponseContext)
+    fileprivate func snapshot(of keyspace: Keyspace, _ traits: RequestTraits, _ context: ResponseContext)
         -> HTTP.Response
     {
         guard keyspace.hasInboxes else {

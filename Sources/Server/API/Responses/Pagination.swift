@@ -5,7 +5,44 @@ import JSON
 public import Primitives
 import Store
 
+/// The items of one page, and the name of the last one if more follow.
+struct Page<Item> {
+    let items: [Item]
+    let last: String?
+}
+
+extension Page {
+    /// `found` has one item beyond the limit if more follow.
+    init(_ found: [Item], limit: Int, named: (Item) -> String) {
+        self.init(
+            items: Array(found.prefix(limit)), last: found.count > limit ? named(found[limit - 1]) : nil)
+    }
+}
+
 extension HTTPAPI {
+    /// Returns the query for the page that a request's `limit` and `cursor` select.
+    func page<Item>(
+        of fingerprint: UInt64, _ request: RequestContext,
+        write: @escaping @Sendable (Item, ResponseContext, inout JSONWriter) -> Void,
+        _ fetch: @escaping @Sendable (Keyspace, _ after: String?, _ limit: Int) -> Page<Item>
+    ) throws(Problem) -> ReadQuery {
+        let limit: Int = try limit(request.parameters) ?? settings.limits.pageCount
+        let after: String? = try cursorName(request.parameters, in: fingerprint)
+        let link: PageLink = PageLink(request.http)
+        var query: ReadQuery = .response { api, keyspace, traits, context in
+            let page: Page<Item> = fetch(keyspace, after, limit)
+            return api.page(page.last, fingerprint, link, keyspace.revision, traits, context) { json in
+                for item in page.items {
+                    json.beginObject()
+                    write(item, context, &json)
+                    json.endObject()
+                }
+            }
+        }
+        query.fingerprint = fingerprint
+        return query
+    }
+
     /// Renders one page of a list. If `last` is set, the response includes a cursor for the page that starts
     /// after that name.
     func page(

@@ -109,6 +109,17 @@ extension RouteEntry {
         }
     }
 
+    /// Defines a route whose closure builds the whole write.
+    static func write(
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
+        _ parameters: [Parameter],
+        _ makePlan: @escaping @Sendable (HTTPAPI, RequestContext) throws(Problem) -> WritePlan
+    ) -> RouteEntry {
+        RouteEntry(name, method, pattern, authorization, parameters) { api, request throws(Problem) in
+            .write(try makePlan(api, request))
+        }
+    }
+
     static func plan<A: Action>(
         _ action: A, _ method: HTTP.Method, _ request: RequestContext, _ api: HTTPAPI, allowsHold: Bool,
         render: @escaping @Sendable (Reply<A>) -> ResponseBody
@@ -161,20 +172,38 @@ extension RouteEntry {
     ) -> RouteEntry {
         let fingerprint = fnv1a(pattern.utf8.dropFirst())
         return read(name, pattern, authorization, [.limit, .cursor]) { api, request throws(Problem) in
-            let limit = try api.limit(request.parameters) ?? api.settings.limits.pageCount
-            let after = try api.cursorName(request.parameters, in: fingerprint)
-            let link = PageLink(request.http)
-            return .response { api, keyspace, traits, context in
-                let found = fetch(keyspace, after, limit + 1)
-                let last = found.count > limit ? named(found[limit - 1]) : nil
-                return api.page(last, fingerprint, link, keyspace.revision, traits, context) { json in
-                    for item in found.prefix(limit) {
-                        json.beginObject()
-                        write(item, &json)
-                        json.endObject()
-                    }
-                }
+            try api.page(of: fingerprint, request, write: { item, _, json in write(item, &json) }) {
+                keyspace, after, limit in
+                Page(fetch(keyspace, after, limit + 1), limit: limit, named: named)
             }
+        }
+    }
+
+    /// Defines a route that the node answers from its own state. By default it needs no quorum.
+    static func local(
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
+        _ parameters: [Parameter] = [],
+        _ makeView: @escaping @Sendable (HTTPAPI, RequestContext) throws(Problem) -> LocalPlan.View
+    ) -> RouteEntry {
+        RouteEntry(name, method, pattern, authorization, parameters) { api, request throws(Problem) in
+            try api.planLocal(try makeView(api, request), request)
+        }
+    }
+
+    static func local(
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
+        _ parameters: [Parameter] = [], view: LocalPlan.View
+    ) -> RouteEntry {
+        local(name, method, pattern, authorization, parameters) { _, _ in view }
+    }
+
+    /// Defines a GET route whose response depends on no state.
+    static func document(
+        _ name: String, _ pattern: String, _ authorization: RouteAuthorization,
+        _ respond: @escaping @Sendable (HTTPAPI, RequestContext) throws(Problem) -> HTTP.Response
+    ) -> RouteEntry {
+        RouteEntry(name, .get, pattern, authorization) { api, request throws(Problem) in
+            .response(try respond(api, request))
         }
     }
 }
@@ -183,7 +212,17 @@ extension RouteEntry {
 public struct ReadQuery: Sendable {
     /// The store row whose change ends the long poll; if nil, a change to any key may end it.
     var awaitedRow: RowKey?
-    let render: @Sendable (HTTPAPI, Keyspace, RequestTraits, ResponseContext, Bool) -> ReadResult
+    /// Whether the response includes a timer's remaining time.
+    var showsTimers: Bool = false
+    /// For a list, what its cursors are bound to.
+    var fingerprint: UInt64 = 0
+    var render: @Sendable (HTTPAPI, Keyspace, RequestTraits, ResponseContext, Bool) -> ReadResult
+
+    func showingTimers() -> ReadQuery {
+        var query: ReadQuery = self
+        query.showsTimers = true
+        return query
+    }
 
     /// Creates a query that builds its own response and never waits.
     static func response(
@@ -246,6 +285,13 @@ struct ActionRenderer: Sendable {
 }
 
 extension HTTPAPI {
+    func planLocal(_ view: LocalPlan.View, _ request: RequestContext) throws(Problem) -> Plan {
+        let freshness: ReadConsistency = try freshness(
+            request.parameters, defaultLevel: .stale(maxLag: nil, orLinearizable: false))
+        return .local(
+            LocalPlan(view: view, freshness: freshness, traits: request.traits, target: request.target))
+    }
+
     fileprivate func actionResponse(
         _ plan: WritePlan, _ body: RouteEntry.ResponseBody, createdAt location: [UInt8]?,
         _ context: ResponseContext

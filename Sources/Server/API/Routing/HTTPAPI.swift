@@ -201,7 +201,7 @@ public struct HTTPAPI: Sendable {
         case .options(let allow):
             let isPreflight = request.field("access-control-request-method") != nil
             if !isPreflight, case .found(let match, _) = storage.router.match(.get, request.path),
-                match.handler == RouteID.leader.index
+                match.handler == .leader
             {
                 route = match.handler
                 return try plan(match.handler, capture: [], request: request, traits: &traits)
@@ -224,10 +224,10 @@ public struct HTTPAPI: Sendable {
     private func keyRoute(of request: HTTP.Request) -> RouteIndex? {
         guard request.hasPathPrefix("/kv/") else { return nil }
         switch request.method {
-        case .get, .head: return RouteID.getKey.index
-        case .put: return RouteID.putKey.index
-        case .delete: return RouteID.deleteKey.index
-        case .post: return RouteID.incrementKey.index
+        case .get, .head: return .getKey
+        case .put: return .putKey
+        case .delete: return .deleteKey
+        case .post: return .incrementKey
         case .patch, .options, .trace, .connect: return nil
         }
     }
@@ -273,86 +273,7 @@ public struct HTTPAPI: Sendable {
         let requestContext = RequestContext(
             http: request, capture: capture, second: second, parameters: parameters, traits: traits,
             settingKind: entry.settingKind)
-        if let planning = entry.planner { return try planning(self, requestContext) }
-        guard let route = entry.id else { preconditionFailure("\(entry.pattern) has no handler") }
-        switch route {
-        case .getKey: return try planGet(requestContext)
-        case .putKey: return try planPut(requestContext)
-        case .deleteKey: return try planDelete(requestContext)
-        case .incrementKey: return try planIncrement(requestContext)
-        case .listKeys: return try planList(requestContext)
-        case .importKeys: return try planImport(requestContext)
-        case .deleteKeys: return try planDeleteRange(requestContext)
-        case .compact: return try planCompact(requestContext)
-        case .transact: return try planTransaction(requestContext)
-        case .compareKeys: return try planDiff(requestContext)
-        case .compaction: return try planCompaction(requestContext)
-        case .changeCompaction: return try planChangeCompaction(requestContext)
-        case .listLeases, .getLease: return try planLeases(requestContext)
-        case .grantLease: return try planGrantLease(requestContext)
-        case .renewLease: return try planRenewLease(requestContext)
-        case .holdLease: return try planHoldLease(requestContext)
-        case .revokeLease: return try planRevokeLease(requestContext)
-        case .getRequest: return try planRequest(requestContext)
-        case .cancelRequest: return try planCancelRequest(requestContext)
-        case .watch: return try planWatch(requestContext)
-        case .watchMany: return try planWatches(requestContext)
-        case .listTasks, .countTasks, .getTask, .listWorkers, .listSchedules, .getSchedule:
-            return try planTasks(route, requestContext)
-        case .putSchedule: return try planPutSchedule(requestContext)
-        case .deleteSchedule, .pauseSchedule, .resumeSchedule, .triggerSchedule:
-            return try planScheduleChange(route, requestContext)
-        case .retryTasks: return try planRetryFailedTasks(requestContext)
-        case .cancelTasks: return try planCancelTasks(requestContext)
-        case .addTask: return try planAddTask(requestContext)
-        case .claimTasks: return try planClaimTasks(requestContext)
-        case .cancelTask: return try planCancelTask(requestContext)
-        case .retryTask: return try planRetryTask(requestContext)
-        case .workMetrics: return try planWorkMetrics(requestContext)
-        case .heartbeatTask, .progressTask, .completeTask, .failTask, .releaseTask:
-            return try planTaskReport(route, requestContext)
-        case .registerWorker: return try planRegisterWorker(requestContext)
-        case .removeWorker: return try planRemoveWorker(requestContext)
-        case .listJobs, .getJob: return try planJobs(route, requestContext)
-        case .beginJob: return try planBeginJob(requestContext)
-        case .claimPart: return try planClaimPart(requestContext)
-        case .completePart, .heartbeatPart, .failPart, .releasePart:
-            return try planPartReport(route, requestContext)
-        case .cancelJob: return try planCancelJob(requestContext)
-        case .listParticipants, .getParticipant: return try planParticipants(requestContext)
-        case .registerParticipant: return try planRegisterParticipant(requestContext)
-        case .removeParticipant: return try planRemoveParticipant(requestContext)
-        case .listLocks, .getLock, .breakLock, .acquireLock, .renewLock, .releaseLock, .checkLock,
-            .watchLock, .listElections, .getElection, .campaign, .proclaim, .renewLeadership, .resign,
-            .watchElection, .listSemaphores, .getSemaphore, .putSemaphore, .deleteSemaphore,
-            .acquireSemaphore, .renewSemaphore, .releaseSemaphore:
-            return try planLock(route, requestContext)
-        case .sendMessage: return try planMessage(requestContext)
-        case .sendMessageTo: return try planMessageTo(requestContext)
-        case .showMessage: return .messageRecord(try messageID(requestContext), requestContext.traits)
-        case .broadcast: return try planBroadcast(requestContext)
-        case .publishEvent, .listEvents, .showEvent: return try planEvents(route, requestContext)
-        case .specifications, .specification: return .response(try specification(route, requestContext))
-        case .transitions: return try planTransitions(requestContext)
-        case .watchTasks: return try planWatchTasks(requestContext)
-        case .transferLeadership: return try planTransfer(requestContext)
-        case .root, .help, .helpTopic, .problems, .problem, .openAPI, .version, .info:
-            return .response(try meta(route, requestContext))
-        case .compareClocks: return .response(try compareClocks(requestContext))
-        case .listFaults, .setLinkFault, .partition, .pauseNode, .slowDisk, .healFaults, .healFault:
-            return .fault(try planFault(route, requestContext))
-        case .state: return try planState(requestContext)
-        case .readParticipantState: return try planStateRead(requestContext)
-        case .writeParticipantState: return try planStateWrite(requestContext)
-        case .stepParticipant: return try planStep(requestContext)
-        case .snapshotState: return try planSnapshot(requestContext)
-        case .doctor, .gossip, .detector, .clock, .clockNow, .clockSkew, .tickClock, .observeClock,
-            .readInbox,
-            .streamInbox, .acknowledgeInbox, .cluster,
-            .members, .member, .leader, .raft, .raftLog, .raftTransitions, .livez, .livezCheck, .readyz,
-            .readyzCheck, .startupz, .startupzCheck, .health, .metrics, .metricsHistory, .clusterMetrics:
-            return .local(try planLocal(route, requestContext))
-        }
+        return try entry.planner(self, requestContext)
     }
 }
 

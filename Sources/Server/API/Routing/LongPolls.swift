@@ -7,15 +7,7 @@ extension ReadPlan {
     /// The store row (of a lock, queue or similar resource) whose change ends the wait; nil for reads of
     /// keys.
     public var awaitedRow: RowKey? {
-        switch target {
-        case .tasks(let query):
-            if case .one(let id) = query.target { return RowKey(.task, id.number) }
-        case .jobs(let query):
-            if case .one(let id) = query.target { return RowKey(.job, id.number) }
-        case .query(let readQuery): return readQuery.awaitedRow
-        default: break
-        }
-        return nil
+        if case .query(let query) = target { query.awaitedRow } else { nil }
     }
 
     /// Records that a long-polled key range has not changed up to `revision`, so that the next check scans

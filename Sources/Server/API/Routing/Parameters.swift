@@ -194,3 +194,14 @@ struct Parameters {
         }
     }
 }
+
+extension Parameters {
+    /// Returns a text of limited length, which is empty if the parameter is absent.
+    func text(_ name: Parameter, maximum: Int) throws(Problem) -> String {
+        guard let text = try text(name) else { return "" }
+        guard text.utf8.count <= maximum else {
+            throw invalid(name, Array(text.utf8.prefix(40)), "must be at most \(maximum) bytes")
+        }
+        return text
+    }
+}

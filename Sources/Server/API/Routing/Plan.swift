@@ -137,34 +137,23 @@ public struct ReadPlan: Sendable {
         case transaction(Transaction)
         /// A stream of key changes.
         indirect case watch(WatchQuery)
-        /// Leases.
-        indirect case leases(LeaseQuery)
         /// The changes between two revisions.
         indirect case difference(DiffQuery)
         /// The retention settings of the revision history.
         case compaction
-        /// Locks, elections or semaphores.
-        indirect case locks(LockQuery)
         /// A stream of a lock's or election's state.
         indirect case lockWatch(LockWatch)
         /// The outcome of an earlier request, with its ID as the client wrote it.
         case request(RequestReference, displayID: [UInt8])
         /// A read that includes the closure that renders its response.
         indirect case query(ReadQuery)
-        /// Tasks, workers or schedules.
-        indirect case tasks(TaskQuery)
-        /// Jobs.
-        indirect case jobs(JobQuery)
-        /// Participants, which are named client processes.
-        indirect case participants(ParticipantQuery)
 
         /// Whether the response includes a timer's remaining time.
         public var showsTimers: Bool {
             switch self {
-            case .leases, .locks, .range: true
-            case .key, .history, .transaction, .request, .query, .tasks, .jobs, .participants, .watch,
-                .lockWatch, .difference, .compaction:
-                false
+            case .range: true
+            case .query(let query): query.showsTimers
+            case .key, .history, .transaction, .request, .watch, .lockWatch, .difference, .compaction: false
             }
         }
     }
@@ -187,9 +176,7 @@ public struct ReadPlan: Sendable {
         case .key(let query): query.revision != nil || query.after != nil
         case .range(let query): query.revision != nil || query.after != nil
         case .history, .difference, .compaction: true
-        case .transaction, .watch, .leases, .locks, .lockWatch, .request, .query, .tasks, .jobs,
-            .participants:
-            false
+        case .transaction, .watch, .lockWatch, .request, .query: false
         }
     }
 
@@ -201,9 +188,7 @@ public struct ReadPlan: Sendable {
             case .key(let query): query.after
             case .range(let query): query.after
             case .watch(let query): query.lastSeenRevision
-            case .history, .transaction, .leases, .difference, .compaction, .locks, .lockWatch, .request,
-                .query, .tasks, .jobs, .participants:
-                nil
+            case .history, .transaction, .difference, .compaction, .lockWatch, .request, .query: nil
             }
         return max(seen ?? .zero, freshness.minRevision ?? .zero)
     }

@@ -58,7 +58,7 @@ extension HTTPAPI {
     /// Whether a write may be a repeated registration or an unchanged put with a TTL.
     package func hasRenewalRoute(_ request: HTTP.Request, on route: RouteIndex?) -> Bool {
         guard let entry = route?.entry else { return false }
-        guard entry.id == .putKey else { return RouteClassifier.registers(entry.pattern) }
+        guard route == .putKey else { return RouteClassifier.registers(entry.pattern) }
         return !request.query.isEmpty && (try? Query(parsing: request.query))?[Parameter.ttl.rawValue] != nil
     }
 

@@ -13,42 +13,19 @@ public struct RouteIndex: Hashable, Sendable {
 
     /// All indexes, in order.
     public static var all: [RouteIndex] { RouteEntry.all.indices.map { RouteIndex(number: $0) } }
-}
 
-/// Identifies a route that `HTTPAPI` parses with its own methods, not with a closure in the route's entry.
-/// The raw value is the route's index in the table.
-enum RouteID: UInt8, CaseIterable {
-    case getKey, putKey, deleteKey, incrementKey
-    case listKeys, importKeys, deleteKeys, compact, transact
-    case compareKeys, compaction, changeCompaction
-    case watch, watchMany
-    case listLeases, grantLease, getLease, revokeLease, renewLease, holdLease
-    case getRequest, cancelRequest
-    case listTasks, addTask, watchTasks, countTasks, claimTasks, getTask, cancelTask, retryTask, retryTasks
-    case cancelTasks
-    case heartbeatTask, progressTask, completeTask, failTask, releaseTask
-    case listWorkers, registerWorker, removeWorker
-    case listSchedules, putSchedule, getSchedule, deleteSchedule, pauseSchedule, resumeSchedule,
-        triggerSchedule
-    case listJobs, beginJob, getJob, cancelJob, claimPart, completePart, heartbeatPart, failPart, releasePart
-    case listParticipants, registerParticipant, getParticipant, removeParticipant, readParticipantState
-    case writeParticipantState
-    case stepParticipant
-    case listLocks, getLock, breakLock, acquireLock, renewLock, releaseLock, checkLock, watchLock
-    case listElections, getElection, campaign, proclaim, renewLeadership, resign, watchElection
-    case listSemaphores, getSemaphore, putSemaphore, deleteSemaphore, acquireSemaphore, renewSemaphore
-    case releaseSemaphore
-    case snapshotState
-    case state, sendMessage, sendMessageTo, showMessage, broadcast, readInbox, streamInbox
-    case acknowledgeInbox
-    case publishEvent, listEvents, showEvent, specifications, specification, transitions
-    case gossip, detector
-    case clock, clockNow, clockSkew, tickClock, observeClock, compareClocks
-    case listFaults, setLinkFault, partition, pauseNode, slowDisk, healFaults, healFault
-    case doctor, cluster, members, member, leader, transferLeadership, raft, raftLog, raftTransitions
-    case livez, livezCheck, readyz, readyzCheck, startupz, startupzCheck, health, metrics
-    case metricsHistory, clusterMetrics, workMetrics
-    case root, help, helpTopic, problems, problem, openAPI, version, info
+    static let getKey: RouteIndex = named("getKey")
+    static let putKey: RouteIndex = named("putKey")
+    static let deleteKey: RouteIndex = named("deleteKey")
+    static let incrementKey: RouteIndex = named("incrementKey")
+    static let leader: RouteIndex = named("leader")
+
+    private static func named(_ name: String) -> RouteIndex {
+        guard let index = all.first(where: { $0.entry.name == name }) else {
+            preconditionFailure("there is no route \(name)")
+        }
+        return index
+    }
 }
 
 /// One entry of the route table. It is a class, because every request looks one up.
@@ -87,19 +64,17 @@ public final class RouteEntry: Sendable {
     /// Whether the route concerns users, roles or tokens. These routes require authentication as soon as a
     /// user exists.
     public let isAuthRoute: Bool
-    /// The route's ID; nil if the route is parsed by its own `planner` closure instead.
-    let id: RouteID?
-    let planner: Planner?
+    let planner: Planner
     let documentation: Documentation
     /// The names of ``parameters``.
     private let parameterNames: [[UInt8]]
 
     init(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
-        _ parameters: [Parameter], id: RouteID? = nil, documentation: Documentation = Documentation(),
-        planner: Planner? = nil
+        _ parameters: [Parameter] = [], documentation: Documentation = Documentation(),
+        planner: @escaping Planner
     ) {
-        (self.name, self.method, self.pattern, self.id, self.planner) = (name, method, pattern, id, planner)
+        (self.name, self.method, self.pattern, self.planner) = (name, method, pattern, planner)
         self.authorization = authorization
         self.parameters = parameters + Parameter.presentation
         self.documentation = documentation
@@ -128,7 +103,7 @@ public final class RouteEntry: Sendable {
         var amended: Documentation = documentation
         amend(&amended)
         return RouteEntry(
-            name, method, pattern, authorization, parameters.dropLast(Parameter.presentation.count), id: id,
+            name, method, pattern, authorization, parameters.dropLast(Parameter.presentation.count),
             documentation: amended, planner: planner)
     }
 
@@ -146,20 +121,12 @@ public final class RouteEntry: Sendable {
     }
 }
 
-extension RouteID {
-    var index: RouteIndex { RouteIndex(number: Int(rawValue)) }
-}
-
 extension RouteEntry {
-    static func route(
-        _ id: RouteID, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
-        _ parameters: [Parameter] = []
-    ) -> RouteEntry { RouteEntry("\(id)", method, pattern, authorization, parameters, id: id) }
-
-    /// The whole table. Entries with a ``RouteID`` come first, in the order of its cases.
-    public static let all: [RouteEntry] =
-        keyValue + watching + leases + tasks + jobs + participants + locks
-        + nodes + probes + meta + queues + barriers + groups + backups + memberChanges + joining
-        + namespaces + restores + placement + access + webUI + monitoring + verification + stopCheck + top
-        + services + topics + subscribers + replies
+    /// The whole table. Of two routes that match a path, the earlier one counts.
+    public static let all: [RouteEntry] = [
+        keyValue, watching, leases, requests, tasks, workers, schedules, jobs, participants, locks, snapshots,
+        messages, inboxes, events, transitions, clocks, faults, nodes, probes, meta, queues, barriers, groups,
+        backups, memberChanges, joining, namespaces, restores, placement, access, webUI, monitoring,
+        verification, stopCheck, top, services, topics, subscribers, replies,
+    ].flatMap(\.self)
 }

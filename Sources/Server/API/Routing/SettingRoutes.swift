@@ -188,11 +188,13 @@ extension HTTP.Response {
 extension ReadQuery {
     func tagged(as setting: Setting?) -> ReadQuery {
         guard let setting else { return self }
-        return ReadQuery(awaitedRow: awaitedRow) { api, keyspace, traits, context, canWait in
+        var query: ReadQuery = self
+        query.render = { api, keyspace, traits, context, canWait in
             let result: ReadResult = render(api, keyspace, traits, context, canWait)
             guard case .response(let response) = result else { return result }
             return .response(response.tagged(as: setting, in: keyspace))
         }
+        return query
     }
 }
 

@@ -15,6 +15,9 @@ package enum ShardRoute {
 
 /// Finds the shards that a request concerns.
 package struct ShardRouter {
+    private static let mergedLists: Set<String> = [
+        "/locks", "/elections", "/semaphores", "/queues", "/barriers", "/topics", "/participants",
+    ]
     private static let namedResources: Set<Substring> = [
         "kv", "locks", "elections", "semaphores", "queues", "barriers", "topics", "participants",
     ]
@@ -137,7 +140,7 @@ package struct ShardRouter {
             guard let addressed else { return needsShard(request, "the lock delay of a restore") }
             return route(request, to: [addressed] + fences)
         }
-        if addressed == nil, entry.id == .changeCompaction || entry.pattern.hasPrefix("/auth/quotas") {
+        if addressed == nil, entry.name == "changeCompaction" || entry.pattern.hasPrefix("/auth/quotas") {
             return .merged(BroadcastMerger(.setting, context(request, write.traits)))
         }
         guard let resource = entry.pattern.split(separator: "/").first,
@@ -216,13 +219,9 @@ package struct ShardRouter {
         case .difference(let difference):
             return sharding.shard(of: difference.range).map { route(request, to: [$0]) }
                 ?? needsShard(request, "a diff of this range")
-        case .locks(let locks): query = .init(fingerprint: locks.fingerprint, limit: limit, link: locks.link)
-        case .query where ["/queues", "/barriers", "/topics"].contains(entry.pattern):
-            query = .init(
-                fingerprint: fnv1a(entry.pattern.utf8.dropFirst()), limit: limit, link: PageLink(request))
-        case .participants:
-            query = .init(fingerprint: ParticipantQuery.fingerprint, limit: limit, link: PageLink(request))
-            query.nameField = "participant"
+        case .query(let list) where Self.mergedLists.contains(entry.pattern):
+            query = .init(fingerprint: list.fingerprint, limit: limit, link: PageLink(request))
+            if entry.name == "listParticipants" { query.nameField = "participant" }
         default: return needsShard(request, entry.pattern)
         }
         if let addressed { return .shard(addressed, request) }

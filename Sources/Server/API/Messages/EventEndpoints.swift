@@ -5,7 +5,33 @@ public import Gossip
 public import HTTP
 import JSON
 public import Primitives
+import Store
 public import WatchProtocol
+
+extension RouteEntry {
+    static let events: [RouteEntry] = [
+        RouteEntry("publishEvent", .post, "/events/{name}", .write(.events), [.ttl, .scope, .timeout]) {
+            api, request throws(Problem) in
+            .events(EventPlan(action: try api.publication(request), traits: request.traits))
+        }
+        .parameter(.ttl, .init(.duration(1...86_400_000), default: "1h")),
+        RouteEntry(
+            "listEvents", .get, "/events", .watch(.events, .parameter(.topic)),
+            [.topic, .from, .after, .max, .wait]
+        ) { api, request throws(Problem) in
+            .events(EventPlan(action: try api.eventListing(request), traits: request.traits))
+        }
+        .parameter(.wait, .streamDuration)
+        .parameter(.after, .init(.anyText))
+        .errors(.compacted, .tooManyWatchers),
+        RouteEntry("showEvent", .get, "/events/{name}", .read(.events, .some)) { _, request throws(Problem) in
+            let text: String = try request.name("event id")
+            guard let id = EventID(text) else { throw HTTPAPI.eventNotFound(text) }
+            return .events(EventPlan(action: .show(id), traits: request.traits))
+        }
+        .errors(.eventNotFound),
+    ]
+}
 
 /// An event request.
 public struct EventPlan: Sendable {
@@ -76,54 +102,48 @@ public enum EventItemView: Sendable {
 }
 
 extension HTTPAPI {
-    func planEvents(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
-        let parameters = request.parameters
-        let action: EventPlan.Action
-        switch route {
-        case .publishEvent:
-            let topic = try request.name("topic")
-            guard topic.utf8.count <= EventOptions.maxTopicBytes else {
-                throw Problem(.badRequest, "a topic must be at most \(EventOptions.maxTopicBytes) bytes")
-            }
-            if let scope = try parameters.text(.scope), scope != "all" {
-                throw Problem(.notImplemented, "only scope=all is supported")
-                    .with("parameter", .text(Parameter.scope.rawValue))
-            }
-            let body = request.http.body
-            guard body.count <= EventOptions.maxPayloadBytes else {
-                throw Problem(
-                    .contentTooLarge,
-                    """
-                    an event must be at most \(EventOptions.maxPayloadBytes) bytes; this one has \
-                    \(body.count)
-                    """
-                )
-            }
-            let ttl = try parameters.duration(.ttl, maximum: .seconds(1 << 32)) ?? .seconds(3_600)
-            guard ttl.milliseconds > 0, ttl <= EventOptions.maxTTL else {
-                throw Problem(.badDuration, "an event's ttl must be from 1ms to 24h")
-                    .with("parameter", .text(Parameter.ttl.rawValue))
-            }
-            action = .publish(topic: topic, body: body, ttl: ttl)
-        case .listEvents:
-            let query: EventQuery = try eventQuery(request)
-            let isResumed: Bool =
-                try parameters.text(.from) != nil
-                || query.cursor != nil && request.http.fieldText("last-event-id") != nil
-            let end = try streamEnd(parameters)
-            if prefersEventStream(request.http) {
-                action = .follow(query, .events, maximum: end.most, wait: end.wait)
-            } else if end.wait != nil || isResumed || request.traits.flags.contains(.lines) {
-                action = .follow(query, .lines, maximum: end.most, wait: end.wait)
-            } else {
-                action = .list(query, limit: min(end.most ?? 1_000, 1_000))
-            }
-        default:
-            let text = try request.name("event id")
-            guard let id = EventID(text) else { throw Self.eventNotFound(text) }
-            action = .show(id)
+    fileprivate func publication(_ request: RequestContext) throws(Problem) -> EventPlan.Action {
+        let parameters: Parameters = request.parameters
+        let topic = try request.name("topic")
+        guard topic.utf8.count <= EventOptions.maxTopicBytes else {
+            throw Problem(.badRequest, "a topic must be at most \(EventOptions.maxTopicBytes) bytes")
         }
-        return .events(EventPlan(action: action, traits: request.traits))
+        if let scope = try parameters.text(.scope), scope != "all" {
+            throw Problem(.notImplemented, "only scope=all is supported")
+                .with("parameter", .text(Parameter.scope.rawValue))
+        }
+        let body = request.http.body
+        guard body.count <= EventOptions.maxPayloadBytes else {
+            throw Problem(
+                .contentTooLarge,
+                """
+                an event must be at most \(EventOptions.maxPayloadBytes) bytes; this one has \
+                \(body.count)
+                """
+            )
+        }
+        let ttl = try parameters.duration(.ttl, maximum: .seconds(1 << 32)) ?? .seconds(3_600)
+        guard ttl.milliseconds > 0, ttl <= EventOptions.maxTTL else {
+            throw Problem(.badDuration, "an event's ttl must be from 1ms to 24h")
+                .with("parameter", .text(Parameter.ttl.rawValue))
+        }
+        return .publish(topic: topic, body: body, ttl: ttl)
+    }
+
+    fileprivate func eventListing(_ request: RequestContext) throws(Problem) -> EventPlan.Action {
+        let parameters: Parameters = request.parameters
+        let query: EventQuery = try eventQuery(request)
+        let isResumed: Bool =
+            try parameters.text(.from) != nil
+            || query.cursor != nil && request.http.fieldText("last-event-id") != nil
+        let end = try streamEnd(parameters)
+        if prefersEventStream(request.http) {
+            return .follow(query, .events, maximum: end.most, wait: end.wait)
+        } else if end.wait != nil || isResumed || request.traits.flags.contains(.lines) {
+            return .follow(query, .lines, maximum: end.most, wait: end.wait)
+        } else {
+            return .list(query, limit: min(end.most ?? 1_000, 1_000))
+        }
     }
 
     /// `Last-Event-ID` overrides the parameters, because a reconnecting browser repeats the original URL.

@@ -1,4 +1,4 @@
-// Responses about tasks and workers.
+// Responses to the writes of tasks, workers and schedules, which share one type of outcome.
 
 import HTTP
 import JSON
@@ -96,7 +96,7 @@ extension HTTPAPI {
             }
         case .registered(let worker, let isNew):
             return respond(isNew ? 201 : 200) { json in
-                write(worker, to: &json)
+                worker.write(to: &json)
                 json.field(context.validity)
             }
         case .removed(let name, let claims):
@@ -118,7 +118,7 @@ extension HTTPAPI {
                 json.endArray()
             }
         case .scheduled(let schedule, let isNew):
-            var response = respond(isNew ? 201 : 200) { write(schedule, to: &$0) }
+            var response = respond(isNew ? 201 : 200) { schedule.write(to: &$0) }
             if isNew { addLocation("/schedules/", schedule.name, to: &response) }
             return response
         case .unscheduled(let name): return respond { $0.field("deleted", name) }
@@ -172,127 +172,6 @@ extension HTTPAPI {
         if task.needsIsolation { json.field("isolate", true) }
         if let traceparent = task.traceparent { json.field("traceparent", traceparent) }
         json.endObject()
-    }
-
-    // MARK: - Queries
-
-    func render(
-        _ query: TaskQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext,
-        canWait: Bool
-    ) -> ReadResult {
-        switch query.target {
-        case .counts:
-            return .response(renderCounts(query, keyspace: keyspace, traits: traits, context: context))
-        case .workers:
-            return .response(renderWorkers(query, keyspace: keyspace, traits: traits, context: context))
-        case .schedules:
-            return .response(renderSchedules(query, keyspace: keyspace, traits: traits, context: context))
-        case .schedule(let name):
-            return .response(renderSchedule(name, keyspace: keyspace, traits: traits, context: context))
-        case .all(let state, let kind):
-            let after = query.after.flatMap { TaskID($0) }
-            let (tasks, last) = keyspace.tasks(in: state, kind: kind, after: after, limit: query.limit)
-            let response = page(
-                last?.description, TaskQuery.fingerprint, query.link, keyspace.revision, traits, context
-            ) { json in
-                for task in tasks {
-                    json.beginObject()
-                    write(task, to: &json)
-                    json.endObject()
-                }
-            }
-            return .response(response)
-        case .one(let id):
-            guard let task = keyspace.task(id) else {
-                return .response(
-                    problem(Self.problem(TaskRejection.notFound(id)), traits: traits, context: context))
-            }
-            if canWait, !task.state.isFinal { return .wait }
-            let (payload, progress) = (keyspace.payload(of: id), keyspace.progress(of: id))
-            let (reason, result) = (keyspace.reason(of: id), keyspace.result(of: id))
-            return .response(
-                json(revision: keyspace.revision, traits: traits, context: context) { json in
-                    json.beginObject()
-                    write(task, to: &json)
-                    if !payload.isEmpty {
-                        json.name("payload")
-                        json.raw(payload)
-                    }
-                    if let progress { json.bytesField("progress", progress) }
-                    if let reason { json.bytesField("reason", reason) }
-                    if let result { json.bytesField("result", result) }
-                    json.endObject()
-                })
-        }
-    }
-
-    private func renderCounts(
-        _ query: TaskQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
-    ) -> HTTP.Response {
-        let kinds = keyspace.taskKinds(after: query.after, limit: query.limit + 1)
-        let last = kinds.count > query.limit ? kinds[query.limit - 1].kind : nil
-        return page(last, TaskQuery.counts, query.link, keyspace.revision, traits, context) { json in
-            for counts in kinds.prefix(query.limit) {
-                json.beginObject()
-                json.field("kind", counts.kind)
-                for state in TaskState.stored { json.field(state.rawValue, counts[state]) }
-                json.endObject()
-            }
-        }
-    }
-
-    private func renderWorkers(
-        _ query: TaskQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
-    ) -> HTTP.Response {
-        let workers = keyspace.workers(after: query.after, limit: query.limit + 1)
-        let claims = workers.map { keyspace.claimCount(of: $0.name) }
-        let last = workers.count > query.limit ? workers[query.limit - 1].name : nil
-        return page(last, TaskQuery.workers, query.link, keyspace.revision, traits, context) { json in
-            for (worker, count) in zip(workers, claims).prefix(query.limit) {
-                json.beginObject()
-                write(worker, to: &json)
-                json.field("claims", count)
-                json.endObject()
-            }
-        }
-    }
-
-    private func write(_ worker: Worker, to json: inout JSONWriter) {
-        json.field("worker", worker.name)
-        json.field("lease", worker.lease)
-        if worker.isPassive { json.field("passive", true) } else { json.field("capacity", worker.capacity) }
-        json.field("labels", worker.labels)
-        json.field("registered_at", worker.registeredAt.rfc3339)
-    }
-
-    private func write(_ task: TaskRecord, to json: inout JSONWriter) {
-        Self.write(task.id, task.state, to: &json)
-        json.field("kind", task.kind)
-        if !task.labels.isEmpty { json.field("labels", task.labels) }
-        if task.priority > 0 { json.field("priority", UInt64(task.priority)) }
-        json.field("attempts", UInt64(task.attempts))
-        json.field("max_attempts", UInt64(task.maximumAttempts))
-        json.field("timeout_ms", task.timeout)
-        if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
-        task.backoff?.write(to: &json)
-        if !task.after.isEmpty { json.field("after", task.after.map(\.description)) }
-        if let dedupe = task.dedupe { json.field("dedupe", dedupe) }
-        json.field("created_at", task.createdAt.rfc3339)
-        json.field("run_at", task.due.rfc3339)
-        switch task.status {
-        case .claimed(let claim):
-            json.field("worker", claim.worker)
-            json.field("token", claim.token)
-            json.field("deadline", claim.deadline.rfc3339)
-        case .failed(.reported): json.field("cause", "reported")
-        case .failed(.timedOut): json.field("cause", "timed_out")
-        case .failed(.workerGone): json.field("cause", "worker_gone")
-        case .failed(.dependency(let id)):
-            json.field("cause", "dependency_failed")
-            json.field("dependency", id.description)
-        case .waiting, .ready, .completed, .cancelled: break
-        }
-        if let finished = task.finishedAt { json.field("finished_at", finished.rfc3339) }
     }
 }
 

@@ -1,32 +1,46 @@
-// Parsing of clock requests.
+// Clock routes.
 
 public import Clocks
 public import HTTP
 import JSON
 import Primitives
+import Store
+
+extension RouteEntry {
+    static let clocks: [RouteEntry] = [
+        local("clock", .get, "/clock", .read(.cluster), view: .clock(.read)),
+        local("clockNow", .get, "/clock/now", .read(.cluster), [.uncertainty]) { _, request throws(Problem) in
+            .clock(.now(uncertainty: try request.parameters.flag(.uncertainty)))
+        },
+        local("clockSkew", .get, "/clock/skew", .read(.cluster), view: .clock(.skew)),
+        local("tickClock", .post, "/clock/tick", .write(.cluster), [.timeout], view: .clock(.tick)),
+        local("observeClock", .post, "/clock/observe", .write(.cluster), [.timeout]) {
+            api, request throws(Problem) in
+            .clock(try api.observation(request))
+        }
+        .errors(.badJSON, .invalid),
+        RouteEntry("compareClocks", .post, "/clock/compare", .authenticated, [.timeout]) {
+            api, request throws(Problem) in
+            .response(try api.compareClocks(request))
+        }
+        .errors(.badJSON, .invalid),
+    ]
+}
 
 extension HTTPAPI {
-    func clockQuery(_ route: RouteID, _ request: RequestContext) throws(Problem) -> ClockQuery {
-        switch route {
-        case .clock: return .read
-        case .clockNow: return .now(uncertainty: try request.parameters.flag(.uncertainty))
-        case .clockSkew: return .skew
-        case .tickClock: return .tick
-        case .observeClock:
-            try expectJSON(request.http)
-            var fields = StampFields()
-            do {
-                var reader = try JSONReader(request.http.body)
-                try fields.read(&reader)
-                try reader.finish()
-            } catch { throw Problem(reading: error, in: request.http.body) }
-            return .observe(try fields.stamp(named: nil))
-        default: preconditionFailure("\(route) is not a clock route")
-        }
+    fileprivate func observation(_ request: RequestContext) throws(Problem) -> ClockQuery {
+        try expectJSON(request.http)
+        var fields = StampFields()
+        do {
+            var reader = try JSONReader(request.http.body)
+            try fields.read(&reader)
+            try reader.finish()
+        } catch { throw Problem(reading: error, in: request.http.body) }
+        return .observe(try fields.stamp(named: nil))
     }
 
     /// Compares two timestamps from the request body without reading any clock.
-    func compareClocks(_ request: RequestContext) throws(Problem) -> HTTP.Response {
+    fileprivate func compareClocks(_ request: RequestContext) throws(Problem) -> HTTP.Response {
         // Validate the `timeout` parameter but ignore its value, because the comparison never waits.
         _ = try timeout(request.parameters)
         try expectJSON(request.http)

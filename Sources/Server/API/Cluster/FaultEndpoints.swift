@@ -1,54 +1,92 @@
-// Parsing of fault injection requests.
+// Fault injection routes.
 
 import FaultInjection
 import HTTP
 import JSON
 import Primitives
+import Store
 
-extension HTTPAPI {
-    func planFault(_ route: RouteID, _ request: RequestContext) throws(Problem) -> FaultPlan {
-        // Validate the `timeout` parameter but ignore its value. A fault change always completes within two
-        // seconds.
-        _ = try timeout(request.parameters)
-        return FaultPlan(action: try action(route, request), traits: request.traits)
-    }
-
-    private func action(_ route: RouteID, _ request: RequestContext) throws(Problem) -> FaultPlan.Action {
-        switch route {
-        case .listFaults: return .list
-        case .healFaults: return .heal(nil)
-        case .healFault: return .heal(try request.name("fault id"))
-        case .pauseNode:
-            let duration = try requiredDuration(.for, request, atMost: FaultTable.maxPause)
+extension RouteEntry {
+    static let faults: [RouteEntry] = [
+        fault("listFaults", .get, "/faults", .read(.cluster)) { _, _ in
+            .list
+        }
+        .errors(.featureDisabled),
+        fault("setLinkFault", .put, "/faults/links/{from}/{to}", .admin(.cluster), [.ttl, .timeout]) {
+            api, request throws(Problem) in
+            try api.linkFault(request)
+        }
+        .parameter(.ttl, .init(.duration(1...600_000)))
+        .errors(.badJSON, .invalid, .featureDisabled, .memberNotFound, .tooManyFaults),
+        fault("partition", .post, "/faults/partition", .admin(.cluster), [.ttl, .timeout]) {
+            api, request throws(Problem) in
+            try api.partition(request)
+        }
+        .parameter(.ttl, .init(.duration(1...600_000)))
+        .errors(.badJSON, .invalid, .featureDisabled, .memberNotFound, .tooManyFaults),
+        fault("pauseNode", .post, "/faults/nodes/{node}/pause", .admin(.cluster), [.for, .timeout]) {
+            api, request throws(Problem) in
+            let duration: Instant.TimeAmount = try api.requiredDuration(
+                .for, request, atMost: FaultTable.maxPause)
             return .pause(try request.name("node name"), duration)
-        case .slowDisk:
-            let delay = try requiredDuration(.delay, request, atMost: FaultDelay.limit)
-            return .slowDisk(try request.name("node name"), delay, ttl: try ttl(request, nil))
-        case .partition: return try partition(request)
-        case .setLinkFault:
-            let from = try request.name("sender name")
-            let to = try request.secondName("recipient name")
-            guard from != to || from == "*" else {
-                throw Problem.invalid(
-                    "to", "must differ from the sender, because a node has no link to itself")
-            }
-            try expectJSON(request.http)
-            var fields = LinkFields()
-            do {
-                try fields.read(request.http.body)
-            } catch { throw Problem(reading: error, in: request.http.body) }
-            guard fields.effect.hasEffect else {
-                throw Problem.invalid(
-                    "drop", "or another effect is required: set drop, delay_ms, duplicate, reorder or block"
-                )
-            }
-            return .link(
-                from: from, to: to, fields.effect, hasSeed: fields.hasSeed, ttl: try ttl(request, fields.ttl))
-        default: preconditionFailure("\(route) is not a fault route")
+        }
+        .errors(.featureDisabled, .memberNotFound, .invalid, .tooManyFaults),
+        fault("slowDisk", .post, "/faults/nodes/{node}/disk", .admin(.cluster), [.delay, .ttl, .timeout]) {
+            api, request throws(Problem) in
+            let delay: Instant.TimeAmount = try api.requiredDuration(
+                .delay, request, atMost: FaultDelay.limit)
+            return .slowDisk(try request.name("node name"), delay, ttl: try api.ttl(request, nil))
+        }
+        .parameter(.ttl, .init(.duration(1...600_000), .requiredButUndeclared))
+        .parameter(.delay, .init(.duration(1...10_000), .requiredButUndeclared))
+        .errors(.featureDisabled, .memberNotFound, .invalid, .tooManyFaults),
+        fault("healFaults", .delete, "/faults", .admin(.cluster), [.timeout]) { _, _ in
+            .heal(nil)
+        }
+        .errors(.featureDisabled),
+        fault("healFault", .delete, "/faults/{id}", .admin(.cluster), [.timeout]) {
+            _, request throws(Problem) in
+            .heal(try request.name("fault id"))
+        }
+        .errors(.featureDisabled, .faultNotFound),
+    ]
+
+    private static func fault(
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
+        _ parameters: [Parameter] = [],
+        _ action: @escaping @Sendable (HTTPAPI, RequestContext) throws(Problem) -> FaultPlan.Action
+    ) -> RouteEntry {
+        RouteEntry(name, method, pattern, authorization, parameters) { api, request throws(Problem) in
+            // A change completes within two seconds, so `timeout` is only validated.
+            _ = try api.timeout(request.parameters)
+            return .fault(FaultPlan(action: try action(api, request), traits: request.traits))
         }
     }
+}
 
-    private func partition(_ request: RequestContext) throws(Problem) -> FaultPlan.Action {
+extension HTTPAPI {
+    fileprivate func linkFault(_ request: RequestContext) throws(Problem) -> FaultPlan.Action {
+        let from = try request.name("sender name")
+        let to = try request.secondName("recipient name")
+        guard from != to || from == "*" else {
+            throw Problem.invalid(
+                "to", "must differ from the sender, because a node has no link to itself")
+        }
+        try expectJSON(request.http)
+        var fields = LinkFields()
+        do {
+            try fields.read(request.http.body)
+        } catch { throw Problem(reading: error, in: request.http.body) }
+        guard fields.effect.hasEffect else {
+            throw Problem.invalid(
+                "drop", "or another effect is required: set drop, delay_ms, duplicate, reorder or block"
+            )
+        }
+        return .link(
+            from: from, to: to, fields.effect, hasSeed: fields.hasSeed, ttl: try ttl(request, fields.ttl))
+    }
+
+    fileprivate func partition(_ request: RequestContext) throws(Problem) -> FaultPlan.Action {
         try expectJSON(request.http)
         var fields = PartitionFields()
         do {
@@ -80,7 +118,7 @@ extension HTTPAPI {
     }
 
     /// Returns the fault's TTL, from the query or the body.
-    private func ttl(_ request: RequestContext, _ value: Instant.TimeAmount?) throws(Problem)
+    fileprivate func ttl(_ request: RequestContext, _ value: Instant.TimeAmount?) throws(Problem)
         -> Instant.TimeAmount
     {
         guard let value else { return try requiredDuration(.ttl, request, atMost: FaultTable.maxDuration) }
@@ -91,7 +129,7 @@ extension HTTPAPI {
         return try bounded(value, "ttl", FaultTable.maxDuration)
     }
 
-    private func requiredDuration(
+    fileprivate func requiredDuration(
         _ name: Parameter, _ request: RequestContext, atMost maximum: Instant.TimeAmount
     ) throws(Problem) -> Instant.TimeAmount {
         let any = Instant.TimeAmount(nanoseconds: .max)

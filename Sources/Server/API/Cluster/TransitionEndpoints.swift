@@ -5,7 +5,40 @@ public import Clocks
 public import HTTP
 import JSON
 public import Primitives
+import Store
 public import WatchProtocol
+
+extension RouteEntry {
+    static let transitions: [RouteEntry] = [
+        document("specifications", "/spec", .anonymous) { api, request in
+            api.document(request) { json in
+                json.beginObject()
+                json.name("items")
+                json.beginArray()
+                for algorithm in api.settings.algorithms { api.write(algorithm, to: &json) }
+                json.endArray()
+                json.endObject()
+            }
+        },
+        document("specification", "/spec/{algorithm}", .anonymous) { api, request throws(Problem) in
+            let name: String = try request.name("algorithm")
+            guard let algorithm = api.settings.algorithms.first(where: { $0.name == name }) else {
+                throw api.unknownAlgorithm(name, .noSuchRoute)
+            }
+            return api.document(request) { api.write(algorithm, to: &$0) }
+        }
+        .errors(.noSuchRoute),
+        RouteEntry(
+            "transitions", .get, "/transitions", .read(.cluster),
+            [.algorithm, .subject, .from, .after, .max, .wait]
+        ) { api, request throws(Problem) in
+            try api.planTransitions(request)
+        }
+        .parameter(.wait, .streamDuration)
+        .parameter(.after, .streamPosition)
+        .errors(.compacted, .tooManyWatchers),
+    ]
+}
 
 /// A request to stream a node's state transitions.
 public struct TransitionPlan: Sendable {
@@ -159,7 +192,7 @@ extension HTTPAPI {
         return id
     }
 
-    private func unknownAlgorithm(_ name: String, _ code: ProblemCode) -> Problem {
+    fileprivate func unknownAlgorithm(_ name: String, _ code: ProblemCode) -> Problem {
         let names = settings.algorithms.map(\.name)
         let suggestion = closestMatch(to: name, among: names).map { "; did you mean \($0)?" } ?? ""
         return Problem(
@@ -192,25 +225,7 @@ extension HTTPAPI {
 
     // MARK: Specifications
 
-    func specification(_ route: RouteID, _ request: RequestContext) throws(Problem) -> HTTP.Response {
-        guard route == .specification else {
-            return document(request) { json in
-                json.beginObject()
-                json.name("items")
-                json.beginArray()
-                for algorithm in settings.algorithms { write(algorithm, to: &json) }
-                json.endArray()
-                json.endObject()
-            }
-        }
-        let name = try request.name("algorithm")
-        guard let algorithm = settings.algorithms.first(where: { $0.name == name }) else {
-            throw unknownAlgorithm(name, .noSuchRoute)
-        }
-        return document(request) { write(algorithm, to: &$0) }
-    }
-
-    private func write(_ algorithm: AlgorithmSpecification, to json: inout JSONWriter) {
+    fileprivate func write(_ algorithm: AlgorithmSpecification, to json: inout JSONWriter) {
         json.beginObject()
         json.field("name", algorithm.name)
         json.field("title", algorithm.title)

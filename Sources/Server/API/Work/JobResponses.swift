@@ -1,4 +1,4 @@
-// Responses about jobs and their parts.
+// Responses to the writes of jobs.
 
 import HTTP
 import JSON
@@ -126,73 +126,5 @@ extension HTTPAPI {
             response.addField("Parley-Request-Id", requestID.description)
         }
         return response
-    }
-
-    // MARK: - Queries
-
-    func render(
-        _ query: JobQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext,
-        canWait: Bool
-    ) -> ReadResult {
-        switch query.target {
-        case .all:
-            let jobs = keyspace.jobs(after: query.after.flatMap { JobID($0) }, limit: query.limit + 1)
-            let last = jobs.count > query.limit ? jobs[query.limit - 1].id.description : nil
-            let response = page(last, JobQuery.fingerprint, query.link, keyspace.revision, traits, context) {
-                json in
-                for job in jobs.prefix(query.limit) {
-                    json.beginObject()
-                    write(job, to: &json)
-                    json.endObject()
-                }
-            }
-            return .response(response)
-        case .one(let id):
-            guard let job = keyspace.job(id) else {
-                return .response(
-                    problem(Self.problem(JobRejection.notFound(id)), traits: traits, context: context))
-            }
-            if canWait, job.isRunning { return .wait }
-            var results: [PartResult] = []
-            keyspace.forEachResult(of: id) { results.append(PartResult(part: $0, json: $1)) }
-            // `try?` is safe here: the results were validated as JSON when they were submitted.
-            let combined =
-                results.isEmpty ? nil : try? job.combination.combine(results, of: job.count)
-            return .response(
-                json(revision: keyspace.revision, traits: traits, context: context) { json in
-                    json.beginObject()
-                    write(job, to: &json)
-                    json.name(job.status == .completed ? "result" : "partial")
-                    json.raw(combined ?? Array("null".utf8))
-                    json.endObject()
-                })
-        }
-    }
-
-    private func write(_ job: JobRecord, to json: inout JSONWriter) {
-        json.field("id", job.id.description)
-        json.field("state", job.status.name)
-        json.field("done", UInt64(job.done))
-        json.field("of", UInt64(job.count))
-        if job.isRunning {
-            json.field("claimed", UInt64(job.claimed))
-            json.field("open", UInt64(job.open))
-        }
-        json.field("quorum", UInt64(job.quorum))
-        json.field("combine", job.combination.name)
-        if let range = job.range {
-            json.name("split")
-            json.raw("{\"range\":[\(range.lower),\(range.upper)],\"size\":\(range.size)}".utf8)
-        }
-        json.field("timeout_ms", job.timeout)
-        json.field("backup_after_ms", job.backupAfter)
-        json.field("max_attempts", UInt64(job.maximumAttempts))
-        json.field("created_at", job.createdAt.rfc3339)
-        if let finished = job.finishedAt { json.field("finished_at", finished.rfc3339) }
-        if case .failed(let failure) = job.status {
-            json.field("part", UInt64(failure.part))
-            json.field("cause", failure.isTimeout ? "timed_out" : "reported")
-            if !failure.reason.isEmpty { json.bytesField("reason", failure.reason) }
-        }
     }
 }

@@ -1,9 +1,48 @@
-// Responses about the outcome of an earlier request.
+// Routes that look up or cancel an earlier request.
 
 import HTTP
 import JSON
 import Primitives
 import Store
+
+extension RouteEntry {
+    static let requests: [RouteEntry] = [
+        RouteEntry("getRequest", .get, "/requests/{id}", .authenticated, Parameter.freshness) {
+            api, request throws(Problem) in
+            let target: ReadPlan.Target = .request(try reference(request), displayID: request.capture)
+            return .read(
+                ReadPlan(
+                    target: target, freshness: try api.freshness(request.parameters), wait: nil,
+                    traits: request.traits))
+        }
+        .errors(.requestNotFound),
+        write("cancelRequest", .post, "/requests/{id}/cancel", .authenticated, Parameter.routing) {
+            api, request throws(Problem) in
+            try api.write(
+                .operation(.coordinate(.cancel(try reference(request)))), .request(request.capture), request)
+        },
+    ]
+
+    private static func reference(_ request: RequestContext) throws(Problem) -> RequestReference {
+        let name = try request.name("request id")
+        if name.hasPrefix("key:") {
+            let key = name.dropFirst(4)
+            guard IdempotencyKey.isValid(Array(key.utf8)) else {
+                throw Problem(
+                    .badRequest,
+                    "an idempotency key must be 1 to \(IdempotencyKey.maxBytes) visible ASCII characters")
+            }
+            return .key(String(key), principal: "")
+        }
+        guard let id = RequestID(name) else {
+            throw Problem(
+                .badRequest,
+                "'\(readable(name.utf8))' is neither a request id (26 characters, from "
+                    + "Parley-Request-Id) nor key: followed by an idempotency key")
+        }
+        return .id(id)
+    }
+}
 
 extension HTTPAPI {
     /// Renders the response to a request lookup.

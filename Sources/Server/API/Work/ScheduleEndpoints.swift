@@ -1,19 +1,67 @@
-// Schedule requests and their responses.
+// Schedule routes.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 
-extension HTTPAPI {
-    /// Parses `PUT /schedules/{schedule}`.
-    func planPutSchedule(_ request: RequestContext) throws(Problem) -> Plan {
-        let name = try resourceName("schedule", request)
-        try expectJSON(request.http)
-        let plan = try SchedulePlan(json: request.http.body, api: self)
-        return .write(try task(PutSchedule(name, plan), request))
-    }
+extension RouteEntry {
+    static let schedules: [RouteEntry] = [
+        list(
+            "listSchedules", "/schedules", .read(.schedules), named: \.schedule.name,
+            write: { $0.schedule.write(isAuthorized: $0.isAuthorized, to: &$1) }
+        ) {
+            keyspace, after, limit in
+            keyspace.schedules(after: after, limit: limit).map {
+                (schedule: $0, isAuthorized: keyspace.isAuthorized($0))
+            }
+        },
+        write("putSchedule", .put, "/schedules/{schedule}", .of(PutSchedule.self), Parameter.fenced) {
+            api, request throws(Problem) in
+            let name: String = try api.resourceName("schedule", request)
+            try api.expectJSON(request.http)
+            return try api.task(
+                PutSchedule(name, try SchedulePlan(json: request.http.body, api: api)), request)
+        }
+        .errors(.badJSON, .invalid, .neverFires),
+        read("getSchedule", "/schedules/{schedule}", .read(.schedules)) { api, request throws(Problem) in
+            let name: String = try api.resourceName("schedule", request)
+            return .lookup { keyspace, _ in
+                guard let schedule = keyspace.schedule(name) else {
+                    return .rejected(.task(.scheduleNotFound(name)))
+                }
+                return .json { schedule.write(isAuthorized: keyspace.isAuthorized(schedule), to: &$0) }
+            }
+        }
+        .errors(.scheduleNotFound),
+        write("deleteSchedule", .delete, "/schedules/{schedule}", .of(DeleteSchedule.self), Parameter.fenced)
+        { api, request throws(Problem) in
+            try api.task(DeleteSchedule(try api.resourceName("schedule", request)), request)
+        }
+        .errors(.scheduleNotFound),
+        write(
+            "pauseSchedule", .post, "/schedules/{schedule}/pause", .of(PauseSchedule.self), Parameter.fenced
+        ) { api, request throws(Problem) in
+            try api.task(PauseSchedule(try api.resourceName("schedule", request), isPaused: true), request)
+        }
+        .errors(.scheduleNotFound),
+        write(
+            "resumeSchedule", .post, "/schedules/{schedule}/resume", .of(PauseSchedule.self), Parameter.fenced
+        ) { api, request throws(Problem) in
+            try api.task(PauseSchedule(try api.resourceName("schedule", request), isPaused: false), request)
+        }
+        .errors(.scheduleNotFound),
+        write(
+            "triggerSchedule", .post, "/schedules/{schedule}/trigger", .of(TriggerSchedule.self),
+            Parameter.fenced
+        ) { api, request throws(Problem) in
+            try api.task(TriggerSchedule(try api.resourceName("schedule", request)), request)
+        }
+        .errors(.scheduleNotFound),
+    ]
+}
 
+extension HTTPAPI {
     /// Returns a zone's rules from this node's tzdata; nil for UTC, which needs none.
     fileprivate func timeZone(named name: String) throws(Problem) -> TimeZoneRules? {
         if name == "UTC" { return nil }
@@ -27,18 +75,6 @@ extension HTTPAPI {
             throw .invalid("time_zone", "'\(zone)' has a damaged or unsupported file in \(source)")
         }
         return rules
-    }
-
-    /// Parses the requests that delete, pause, resume and trigger a schedule.
-    func planScheduleChange(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
-        let name: String = try resourceName("schedule", request)
-        let action: any TaskAction =
-            switch route {
-            case .deleteSchedule: DeleteSchedule(name)
-            case .triggerSchedule: TriggerSchedule(name)
-            default: PauseSchedule(name, isPaused: route == .pauseSchedule)
-            }
-        return .write(try task(action, request))
     }
 
     static func problem(_ error: Cron.CronParseError) -> Problem {
@@ -97,55 +133,25 @@ extension SchedulePlan {
     }
 }
 
-// MARK: - Responses
-
-extension HTTPAPI {
-    func renderSchedules(
-        _ query: TaskQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
-    ) -> HTTP.Response {
-        let schedules = keyspace.schedules(after: query.after, limit: query.limit + 1)
-        let last = schedules.count > query.limit ? schedules[query.limit - 1].name : nil
-        return page(last, TaskQuery.schedules, query.link, keyspace.revision, traits, context) { json in
-            for schedule in schedules.prefix(query.limit) {
-                json.beginObject()
-                write(schedule, isAuthorized: keyspace.isAuthorized(schedule), to: &json)
-                json.endObject()
-            }
-        }
-    }
-
-    func renderSchedule(
-        _ name: String, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
-    ) -> HTTP.Response {
-        guard let schedule = keyspace.schedule(name) else {
-            return problem(Self.problem(.scheduleNotFound(name)), traits: traits, context: context)
-        }
-        return json(revision: keyspace.revision, traits: traits, context: context) { json in
-            json.beginObject()
-            write(schedule, isAuthorized: keyspace.isAuthorized(schedule), to: &json)
-            json.endObject()
-        }
-        .tagged(as: Setting(.schedule, name), in: keyspace)
-    }
-
-    func write(_ schedule: Schedule, isAuthorized: Bool = true, to json: inout JSONWriter) {
-        let (plan, task) = (schedule.plan, schedule.plan.task)
-        json.field("schedule", schedule.name)
+extension Schedule {
+    func write(isAuthorized: Bool = true, to json: inout JSONWriter) {
+        let task = plan.task
+        json.field("schedule", name)
         json.field("cron", plan.times.text)
         if let zone = plan.zone { json.field("time_zone", zone.name) }
-        json.field("next", schedule.next.rfc3339)
+        json.field("next", next.rfc3339)
         json.field("overlap", plan.skipsOverlap ? "skip" : "allow")
-        if let last = schedule.last {
+        if let last {
             json.name("last")
             json.beginObject()
             json.field("task", last.task.description)
             json.field("at", last.time.rfc3339)
             json.endObject()
         }
-        json.field("skipped", schedule.skipped)
-        if let owner = schedule.owner { json.field("owner", owner) }
+        json.field("skipped", skipped)
+        if let owner { json.field("owner", owner) }
         if !isAuthorized { json.field("unauthorized", true) }
-        if schedule.isPaused { json.field("paused", true) }
+        if isPaused { json.field("paused", true) }
         json.name("task")
         json.beginObject()
         json.field("kind", task.kind)

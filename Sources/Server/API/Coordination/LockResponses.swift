@@ -39,11 +39,7 @@ extension HTTPAPI {
                 json.field("held", held)
                 json.field("available", permits > held ? permits - held : 0)
             }
-            if isNew {
-                var location: [UInt8] = Array("/semaphores/".utf8)
-                PercentEncoding.encode(Array(lock.name.utf8), keepingSlashes: false, into: &location)
-                response.addField("Location", location)
-            }
+            if isNew { addLocation("/semaphores/", lock.name, to: &response) }
             return response
         case .cleared(let holders, let waiters):
             return respond { json in
@@ -215,17 +211,10 @@ struct LockSnapshot {
 }
 
 extension HTTPAPI {
-    /// Renders the response to a lock, election or semaphore query.
     func render(
-        _ query: LockQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
+        _ snapshot: LockSnapshot, _ revision: Revision, _ traits: RequestTraits, _ context: ResponseContext
     ) -> HTTP.Response {
-        guard let lock = query.name else {
-            return renderList(query, keyspace: keyspace, traits: traits, context: context)
-        }
-        if let token = query.token {
-            return renderCheck(lock, token, keyspace: keyspace, traits: traits, context: context)
-        }
-        let snapshot = LockSnapshot(of: lock, in: keyspace, limit: query.limit)
+        let lock: LockID = snapshot.lock
         if lock.kind == .semaphore, snapshot.state == nil {
             return problem(lockProblem(.notFound(lock), context), traits: traits, context: context)
         }
@@ -235,14 +224,11 @@ extension HTTPAPI {
                 .with("candidates", .number(UInt64(snapshot.state?.waiterCount ?? 0)))
             return self.problem(problem, traits: traits, context: context)
         }
-        let response: HTTP.Response = json(revision: keyspace.revision, traits: traits, context: context) {
-            json in
+        return json(revision: revision, traits: traits, context: context) { json in
             json.beginObject()
             write(snapshot, context, to: &json)
             json.endObject()
         }
-        guard lock.kind == .semaphore else { return response }
-        return response.tagged(as: Setting(.semaphore, lock.name), in: keyspace)
     }
 
     /// Writes a snapshot's fields into the current JSON object.
@@ -307,55 +293,10 @@ extension HTTPAPI {
         json.endArray()
     }
 
-    private func renderCheck(
-        _ lock: LockID, _ token: UInt64, keyspace: Keyspace, traits: RequestTraits,
-        context: ResponseContext
-    ) -> HTTP.Response {
-        guard keyspace.isHeld(lock, token: token) else {
-            let problem = Self.problem(
-                Fence(lock, token: token), current: keyspace.currentToken(of: lock))
-            return self.problem(problem, traits: traits, context: context)
-        }
-        return json(revision: keyspace.revision, traits: traits, context: context) { json in
-            json.beginObject()
-            json.field("valid", true)
-            json.field("name", lock.name)
-            json.field("token", token)
-            json.endObject()
-        }
-    }
-
-    private func renderList(
-        _ query: LockQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
-    ) -> HTTP.Response {
-        let locks = keyspace.locks(
-            query.kind, prefix: query.prefix, after: query.after, limit: query.limit + 1)
-        var next: String?
-        if locks.count > query.limit {
-            let last = Array(locks[query.limit - 1].lock.name.utf8)
-            next = CursorPosition(revision: .zero, anchor: .key(last)).token(for: query.fingerprint)
-        }
-        let items = locks.prefix(query.limit).map { state in
-            (state, keyspace.holders(of: state.lock, limit: 1).first)
-        }
-        var response = json(revision: keyspace.revision, traits: traits, context: context) { json in
-            json.beginObject()
-            json.name("items")
-            json.beginArray()
-            for (state, first) in items { write(state, first, context, to: &json) }
-            json.endArray()
-            if let next { json.field("next", next) }
-            json.field("revision", keyspace.revision.rawValue)
-            json.endObject()
-        }
-        if let next { response.addField("Link", query.link.next(next)) }
-        return response
-    }
-
-    private func write(
+    /// Writes the fields of a list's item.
+    func write(
         _ state: LockState, _ first: LockGrant?, _ context: ResponseContext, to json: inout JSONWriter
     ) {
-        json.beginObject()
         json.field("name", state.lock.name)
         switch state.lock.kind {
         case .lock:
@@ -370,6 +311,5 @@ extension HTTPAPI {
             json.field("holder_count", state.holderCount)
         }
         json.field("queue_length", state.waiterCount)
-        json.endObject()
     }
 }

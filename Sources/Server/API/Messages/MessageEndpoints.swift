@@ -1,9 +1,41 @@
-// Parsing of requests that send messages.
+// Routes that send messages, and report their delivery.
 
 import HTTP
 import JSON
 import Primitives
 import Store
+
+extension RouteEntry {
+    static let messages: [RouteEntry] = [
+        RouteEntry("sendMessage", .post, "/messages", .write(.participants, .recipients), Parameter.sending) {
+            api, request throws(Problem) in
+            try api.planMessage(request)
+        }
+        .parameter(.wait, .init(.choice(["ack"])))
+        .parameter(.ttl, .init(.duration(1...Int64(Store.Limits.messageMilliseconds))))
+        .parameter(.key, .init(.text(bytes: 1...IdempotencyKey.maxBytes)))
+        .errors(.badJSON, .invalid, .participantNotFound, .queueFull),
+        RouteEntry("sendMessageTo", .post, "/messages/{name}", .write(.participants), Parameter.sending) {
+            api, request throws(Problem) in
+            try api.planMessageTo(request)
+        }
+        .parameter(.wait, .init(.choice(["ack"])))
+        .parameter(.ttl, .init(.duration(1...Int64(Store.Limits.messageMilliseconds))))
+        .parameter(.key, .init(.text(bytes: 1...IdempotencyKey.maxBytes)))
+        .errors(.participantNotFound, .invalid, .queueFull),
+        RouteEntry("showMessage", .get, "/messages/{name}", .authenticated) { api, request throws(Problem) in
+            .messageRecord(try api.messageID(request), request.traits)
+        }
+        .errors(.messageNotFound),
+        RouteEntry(
+            "broadcast", .post, "/broadcast", .write(.participants),
+            [.abstraction, .channel, .from] + Parameter.routing
+        ) { api, request throws(Problem) in
+            try api.planBroadcast(request)
+        }
+        .errors(.queueFull),
+    ]
+}
 
 /// The values of `wait` when sending a message.
 private enum MessageWait: String, CaseIterable { case ack }
