@@ -14,15 +14,15 @@ import Testing
         name: "n1", listen: ":7071", dataDirectory: "data",
         members: [("n1", "http://n1.example:7071"), ("n2", "http://n2.example:7071")])
 
-    private func makeGate(_ configuration: NodeConfiguration, auth: Bool?) throws -> ConnectionAdmission {
-        let gate: ConnectionAdmission = ConnectionAdmission(
+    private func makeGate(_ configuration: NodeConfiguration, auth: Bool?) throws -> ConnectionGate {
+        let gate: ConnectionGate = ConnectionGate(
             configuration, try PeerKeyring(name: "n1", keys: []))
         gate.setAuthentication(enabled: auth)
         return gate
     }
 
     private func code(
-        _ gate: ConnectionAdmission, _ path: String, host: String = "192.0.2.1:7071", isRemote: Bool = false
+        _ gate: ConnectionGate, _ path: String, host: String = "192.0.2.1:7071", isRemote: Bool = false
     ) -> ProblemCode? {
         var connection: ConnectionInfo = ConnectionInfo(address: "192.0.2.2")
         connection.isRemote = isRemote
@@ -63,7 +63,7 @@ import Testing
     {
         let cases: [(Bool?, ProblemCode?)] = [(true, nil), (false, .localOnly), (nil, .noLeader)]
         for (auth, expected) in cases {
-            let gate: ConnectionAdmission = try makeGate(configuration, auth: auth)
+            let gate: ConnectionGate = try makeGate(configuration, auth: auth)
             #expect(code(gate, "/kv/a", isRemote: true) == expected)
             #expect(code(gate, "/peer/checkpoint", isRemote: true) == .unprovenPeer)
             #expect(code(gate, "/readyz", isRemote: true) == nil)
@@ -75,7 +75,7 @@ import Testing
     @Test func `the option serves other machines, but no foreign name`() throws {
         var node: NodeConfiguration = configuration
         node.allowsInsecure = true
-        let gate: ConnectionAdmission = try makeGate(node, auth: false)
+        let gate: ConnectionGate = try makeGate(node, auth: false)
         #expect(code(gate, "/kv/a", isRemote: true) == nil)
         #expect(code(gate, "/peer/checkpoint", isRemote: true) == nil)
         #expect(code(gate, "/kv/a", host: "page.test") == .misdirectedHost)
@@ -95,7 +95,7 @@ import Testing
         #expect(code(try makeGate(configuration, auth: true), "/version", host: host) == nil)
         var node: NodeConfiguration = configuration
         node.allowHosts = ["db.internal"]
-        let gate: ConnectionAdmission = try makeGate(node, auth: true)
+        let gate: ConnectionGate = try makeGate(node, auth: true)
         #expect(code(gate, "/version", host: host) == expected)
         #expect(code(gate, "/version", host: "DB.internal:1") == nil)
     }

@@ -15,7 +15,7 @@ import Testing
         name: "n1", listen: "127.0.0.1:7071", dataDirectory: "data", members: [])
 
     private func admits(
-        _ gate: ConnectionAdmission, _ certificate: ClientCertificate?,
+        _ gate: ConnectionGate, _ certificate: ClientCertificate?,
         _ headers: [(name: String, value: String)] = []
     ) -> Bool {
         var connection: ConnectionInfo = ConnectionInfo(address: "127.0.0.1")
@@ -28,8 +28,8 @@ import Testing
     @Test func `a node with a root password rejects a stranger on its own machine`() throws {
         var closed: NodeConfiguration = configuration
         closed.rootPassword = Redacted(Array("correct-horse".utf8))
-        #expect(admits(ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: [])), nil))
-        #expect(!admits(ConnectionAdmission(closed, try PeerKeyring(name: "n1", keys: [])), nil))
+        #expect(admits(ConnectionGate(configuration, try PeerKeyring(name: "n1", keys: [])), nil))
+        #expect(!admits(ConnectionGate(closed, try PeerKeyring(name: "n1", keys: [])), nil))
     }
 
     @Test func `an issued certificate and the peer secret are enough only together`() throws {
@@ -39,7 +39,7 @@ import Testing
             cluster: try ClusterCertificate(
                 try secret.makeNodeKeyPair(name: "n1", hosts: ["n1"]), authorities: secret.authorities))
         let keyring: PeerKeyring = try PeerKeyring(name: "n1", keys: [])
-        let gate: ConnectionAdmission = ConnectionAdmission(secured, keyring)
+        let gate: ConnectionGate = ConnectionGate(secured, keyring)
         var issued: ClientCertificate = ClientCertificate(name: "h1", isNode: true)
         issued.needsPeerSecret = true
         #expect(admits(gate, ClientCertificate(name: ClientCertificate.secretHolder, isNode: true)))

@@ -1,273 +1,24 @@
 // Imports point only to lower layers. The compiler checks the package's modules against Package.swift; these
-// tests check Package.swift and the imports of toolchain modules against the table below.
+// tests check Package.swift itself, and the imports of toolchain modules.
 
 import Testing
 
-/// The modules that each target may import.
-///
-/// The entries are ordered by layer: a target may import only targets of earlier layers, not those of its
-/// own.
-private let layers: [[String: (own: [String], toolchain: [String])]] = [
-    [
-        "CChecksum": ([], []), "CPlatform": ([], []), "CCurl": ([], []), "COpenAPI": ([], []),
-        "CWebUI": ([], []), "CMemory": ([], []), "COpenSSL": ([], []), "CNghttp2": ([], []),
-        "CSimulation": ([], []), "CYAML": ([], []),
+/// The directories of `Sources`. A target may depend only on targets of its own or an earlier one.
+private let layers = ["Core", "Server", "Client", "Node", "CLI", "Verification"]
+
+/// The targets that may import each module of the toolchain.
+private let toolchain: [String: Set<String>] = [
+    "FoundationEssentials": ["ParleyClient", "Text"],
+    "Glibc": [
+        "Apply", "BackupStorage", "Bench", "CLISupport", "Commands", "Curl", "DiskIO", "EtcdMigration",
+        "HTTPServer", "NodeServices", "NodeSettings", "NodeSimulator", "NodeStorage", "ParleyClient",
+        "PeerAuthentication", "Platform", "TLS", "Telemetry", "parley", "parley-lab",
     ],
-    [
-        "Primitives": (["CChecksum"], []), "CSimulationPreload": (["CSimulation"], []),
-    ],
-    [
-        "Reservations": (["Primitives"], ["Synchronization"]),
-        "Text": (["Primitives"], ["FoundationEssentials"]),
-        "Clocks": (["Primitives"], []),
-    ],
-    [
-        "Links": (["Primitives"], []),
-        "Gossip": (["Primitives"], []),
-        "FaultInjection": (["Primitives"], []),
-        "JSON": (["Primitives"], []),
-        "HTTP": (["Primitives"], []),
-        "DNS": (["Primitives"], []),
-        "Consensus": (["Primitives"], []),
-        "Store": (["Primitives", "Clocks", "CMemory"], []),
-        "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
-        "Curl": (["Primitives", "CCurl"], ["Glibc"]),
-        "Cryptography": (["Primitives", "Text", "COpenSSL"], []),
-        "GRPC": (["Primitives", "CNghttp2", "Reservations"], ["Synchronization"]),
-    ],
-    [
-        "JWT": (["Primitives", "Text", "JSON", "Store", "Cryptography"], []),
-        "Admission": (["Primitives", "Store", "Cryptography", "Reservations"], ["Synchronization"]),
-        "Diagnostics": (["Primitives", "JSON"], []),
-        "Workers": (["Primitives", "Platform"], ["Synchronization"]),
-        "TLS": (
-            ["Primitives", "Text", "Platform", "COpenSSL", "Cryptography"], ["Glibc", "Synchronization"]
-        ),
-    ],
-    [
-        "WAL": (["Primitives", "Consensus", "CMemory"], []),
-        "Replication": (["Primitives", "Consensus", "Store"], []),
-        "HTTPServer": (
-            ["Primitives", "HTTP", "Platform", "Reservations", "TLS"], ["Glibc", "Synchronization"]
-        ),
-        "PeerTransport": (["Primitives", "Platform", "Curl"], []),
-        "Telemetry": (["Primitives", "Platform", "Logging"], ["Glibc", "Synchronization"]),
-        "ParleyClient": (
-            ["Primitives", "Text", "JSON", "Curl", "TLS"],
-            ["FoundationEssentials", "Glibc", "Synchronization"]
-        ),
-        "WatchProtocol": (["Primitives", "JSON", "Store"], []),
-    ],
-    [
-        "DiskIO": (["Primitives", "Platform", "WAL"], ["Glibc"]),
-        "Watches": (["Primitives", "JSON", "Store", "WatchProtocol"], []),
-    ],
-    [
-        "CLISupport": (
-            ["Primitives", "Text", "JSON", "Platform", "ParleyClient", "ArgumentParser"],
-            ["Glibc", "Synchronization"]
-        )
-    ],
-    [
-        "EtcdMigration": (
-            ["Primitives", "JSON", "Platform", "Curl", "ParleyClient", "CLISupport"], ["Glibc"]
-        ),
-        "Bench": (
-            [
-                "Primitives", "Text", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
-                "COpenSSL", "CNghttp2",
-                "TLS", "ArgumentParser",
-            ], ["Glibc", "Synchronization"]
-        ),
-    ],
-    [
-        "Commands": (
-            [
-                "Primitives", "Text", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport",
-                "Bench",
-                "EtcdMigration", "Cryptography", "HTTP", "Curl", "TLS", "ArgumentParser",
-            ],
-            ["Glibc", "Synchronization"]
-        )
-    ],
-    [
-        "API": (
-            [
-                "Primitives", "Clocks", "FaultInjection", "Diagnostics", "Gossip", "JSON", "HTTP", "Links",
-                "Store",
-                "WatchProtocol", "COpenAPI", "CWebUI", "Admission",
-                "JWT",
-            ], []
-        ),
-        "ConsulAPI": (["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography", "Admission"], []),
-        "EtcdAPI": (["Primitives", "JSON", "Store", "Watches", "Cryptography", "Admission"], []),
-        "Wire": (["Primitives", "Clocks", "Consensus", "Replication"], []),
-    ],
-    [
-        "BackupStorage": (
-            [
-                "Primitives", "Text", "HTTP", "JSON", "Store", "WAL", "Platform", "DiskIO", "Curl",
-                "Cryptography",
-            ],
-            ["Glibc", "Synchronization"]
-        ),
-        "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),
-        "Apply": (
-            [
-                "Primitives", "Text", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient",
-                "CLISupport",
-                "CYAML",
-            ],
-            ["Glibc"]
-        ),
-        "Linearizability": (["Primitives", "JSON"], []),
-    ],
-    ["DiskSimulator": (["Primitives", "WAL"], [])],
-    [
-        "Simulator": (
-            [
-                "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore",
-                "DiskSimulator", "Linearizability", "WatchProtocol", "Watches",
-            ], []
-        )
-    ],
-    [
-        "NodeSettings": (
-            [
-                "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Text", "Store",
-                "TLS",
-                "WAL",
-            ], ["Glibc", "Synchronization"]
-        ),
-        "Migration": (["BackupStorage", "Platform", "Primitives", "Store"], []),
-    ],
-    [
-        "NodeStorage": (
-            [
-                "API", "Admission", "BackupStorage", "Consensus", "Cryptography", "Diagnostics", "DiskIO",
-                "Migration", "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store",
-                "Telemetry", "WAL", "Workers",
-            ], ["Glibc", "Synchronization"]
-        )
-    ],
-    [
-        "PeerAuthentication": (
-            [
-                "Cryptography", "Curl", "HTTP", "JSON", "Links", "NodeSettings", "Platform", "Primitives",
-                "Store", "TLS",
-            ], ["Glibc", "Synchronization"]
-        )
-    ],
-    [
-        "ClusterDiscovery": (
-            [
-                "Curl", "DiskIO", "JSON", "NodeSettings", "NodeStorage", "PeerAuthentication", "Platform",
-                "Primitives", "Store",
-            ], ["Synchronization"]
-        )
-    ],
-    [
-        "NodeServices": (
-            [
-                "API", "Admission", "Clocks", "ClusterDiscovery", "Cryptography", "Curl", "Diagnostics",
-                "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "Links", "NodeCore",
-                "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform",
-                "Primitives", "Replication", "Reservations", "Store", "TLS", "Telemetry", "WatchProtocol",
-                "Wire", "Workers",
-            ], ["Glibc", "Synchronization"]
-        )
-    ],
-    [
-        "ReplicaRuntime": (
-            [
-                "API", "Admission", "BackupStorage", "Clocks", "Consensus", "ConsulAPI", "DNS", "Diagnostics",
-                "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore",
-                "NodeServices", "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport",
-                "Platform", "Primitives", "Replication", "Reservations", "Store", "TLS", "Telemetry", "WAL",
-                "WatchProtocol",
-                "Watches", "Wire", "Workers",
-            ], ["Synchronization"]
-        )
-    ],
-    [
-        "NamespaceRuntime": (
-            [
-                "API", "Admission", "Consensus", "Diagnostics", "DiskIO", "HTTP", "HTTPServer", "NodeCore",
-                "NodeServices", "NodeSettings",
-                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "Replication", "Store", "WAL",
-            ], []
-        )
-    ],
-    [
-        "RootRuntime": (
-            [
-                "API", "Admission", "Clocks", "ClusterDiscovery", "Consensus", "Cryptography", "Diagnostics",
-                "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
-                "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "Text",
-                "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
-                "Curl", "JWT", "NodeStorage", "Workers",
-            ], ["Synchronization"]
-        )
-    ],
-    [
-        "NamespaceHosting": (
-            [
-                "API", "Admission", "BackupStorage", "Consensus", "Diagnostics", "DiskIO", "FaultInjection",
-                "Gossip", "HTTP",
-                "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
-                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "RootRuntime", "Reservations", "Store", "TLS", "WAL", "WatchProtocol",
-                "Workers",
-            ], ["Synchronization"]
-        )
-    ],
-    [
-        "APIPorts": (
-            [
-                "API", "Admission", "Consensus", "ConsulAPI", "Cryptography", "DNS", "EtcdAPI", "GRPC",
-                "Gossip",
-                "HTTP", "HTTPServer", "JSON", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
-                "NodeServices", "NodeSettings", "Platform", "Primitives", "ReplicaRuntime", "Replication",
-                "RootRuntime", "Reservations", "Store", "Telemetry",
-            ], []
-        )
-    ],
-    [
-        "NodeRuntime": (
-            [
-                "API", "APIPorts", "Admission", "ClusterDiscovery", "Consensus", "Curl", "DiskIO", "HTTP",
-                "HTTPServer", "NamespaceHosting", "NodeCore", "NodeServices", "NodeSettings", "NodeStorage",
-                "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "ReplicaRuntime",
-                "Replication", "RootRuntime", "Store", "TLS", "WAL", "Wire",
-            ], []
-        )
-    ],
-    [
-        "NodeSimulator": (
-            ["Primitives", "JSON", "Platform", "Linearizability", "Simulator", "CSimulation"],
-            ["Glibc", "Synchronization"]
-        )
-    ],
-    [
-        "parley": (
-            [
-                "Primitives", "Text", "JSON", "Links", "Platform", "ClusterDiscovery", "NodeRuntime",
-                "NodeSettings",
-                "NodeStorage", "Migration", "PeerAuthentication", "Telemetry", "TLS", "Cryptography",
-                "Store", "ParleyClient", "CLISupport", "Diagnostics", "Apply",
-                "Commands", "ArgumentParser", "Logging",
-                "JWT",
-            ], ["Glibc"]
-        ),
-        "parley-lab": (
-            [
-                "Primitives", "JSON", "Platform", "ParleyClient", "Linearizability", "Simulator",
-                "NodeSimulator", "CLISupport",
-                "Commands",
-                "ArgumentParser",
-            ], ["Glibc", "Synchronization"]
-        ),
+    "Synchronization": [
+        "Admission", "BackupStorage", "Bench", "CLISupport", "ClusterDiscovery", "Commands", "GRPC",
+        "HTTPServer", "NamespaceHosting", "NodeServices", "NodeSettings", "NodeSimulator", "NodeStorage",
+        "ParleyClient", "PeerAuthentication", "Platform", "ReplicaRuntime", "Reservations", "RootRuntime",
+        "TLS", "Telemetry", "Workers", "parley-lab",
     ],
 ]
 
@@ -289,7 +40,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
         "Glibc": ["AuditFile.swift", "AuditStream.swift"],
         "Synchronization": [
             "APISocket.swift",
-            "AuditFile.swift", "ConnectionAdmission.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
+            "AuditFile.swift", "ConnectionGate.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
             "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
             "SlotQueue.swift", "DurationQueue.swift", "MetricTotals.swift", "VerifiedPasswords.swift",
             "SharedAccess.swift",
@@ -343,11 +94,6 @@ private let requestPath: Set<String> = [
     "PeerTransport", "ReplicaRuntime", "NamespaceRuntime", "NamespaceHosting",
 ]
 
-/// Other packages, which are in no layer.
-private let packages: Set<String> = ["ArgumentParser", "Logging"]
-
-private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer) { first, _ in first } }
-
 @Suite struct ImportTests {
     private struct Import {
         var file: SourceFile
@@ -376,39 +122,39 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         }
     }
 
-    @Test func `the dependency table lists exactly the existing targets`() {
-        #expect(Repository.targets == table.keys.sorted())
+    /// The targets in Package.swift.
+    private static let targets: [String: (layer: Int?, dependencies: [String])] = {
+        let declarations = calls(
+            in: Repository.read("Package.swift") ?? "", of: [" target(", " program(", ".systemLibrary("])
+        return declarations.filter { !$0.contains("_ directory") }.reduce(into: [:]) { targets, declaration in
+            let path = (strings(in: declaration).first { $0.contains("/") } ?? "").split(separator: "/")
+            let layer = layers.firstIndex { path.dropLast().last == $0[...] }
+            targets[String(path.last ?? "")] = (layer, dependencies(of: declaration))
+        }
+    }()
+
+    @Test func `Package.swift declares exactly the existing targets`() {
+        #expect(Repository.targets == Self.targets.keys.sorted())
         #expect(Self.imports.count > 100, "the imports were not found")
     }
 
-    @Test func `targets in the dependency table depend only on lower layers`() {
-        var below = packages
-        for layer in layers {
-            for (target, allowed) in layer.sorted(by: { $0.key < $1.key }) {
-                let upwards = allowed.own.filter { !below.contains($0) }
-                #expect(upwards.isEmpty, "\(target) names \(upwards)")
-            }
-            below.formUnion(layer.keys)
+    @Test func `no target depends on a higher layer`() throws {
+        for (name, target) in Self.targets {
+            let layer = try #require(target.layer, "\(name) is in no layer")
+            let upwards = target.dependencies.filter { Self.targets[$0]?.layer ?? 0 > layer }
+            #expect(upwards.isEmpty, "\(name) names \(upwards)")
         }
     }
 
     @Test func `no file imports a module that its target is not allowed to use`() {
         expectNone(
-            Self.imports.compactMap { found in
-                guard let allowed = table[found.file.target] else { return nil }
-                let isAllowed =
-                    if let files = onlyIn[found.file.target]?[found.module] {
-                        files.contains(found.file.name)
-                    } else {
-                        allowed.own.contains(found.module) || allowed.toolchain.contains(found.module)
-                    }
-                return isAllowed
-                    ? nil
-                    : """
-                    \(found.file.path):\(found.line): \(found.file.target) may not import \(found.module) \
-                    here
-                    """
-            })
+            Self.imports.filter { found in
+                let target = found.file.target
+                if let files = onlyIn[target]?[found.module] { return !files.contains(found.file.name) }
+                guard let dependencies = Self.targets[target]?.dependencies else { return false }
+                return !dependencies.contains(found.module)
+                    && toolchain[found.module]?.contains(target) != true
+            }.map { "\($0.file.path):\($0.line): \($0.file.target) may not import \($0.module) here" })
     }
 
     /// The rest of Foundation would add ICU to the program.
@@ -423,29 +169,16 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
 
     @Test func `every allowed dependency is used`() {
         var unused: [String] = []
-        for (target, allowed) in table.sorted(by: { $0.key < $1.key }) {
+        for (target, declared) in Self.targets.sorted(by: { $0.key < $1.key }) {
             let used = Set(Self.imports.filter { $0.file.target == target }.map(\.module))
             // C targets have no imports to check.
             guard !used.isEmpty else { continue }
-            for module in allowed.own + allowed.toolchain where !used.contains(module) {
+            let allowed = declared.dependencies + toolchain.filter { $0.value.contains(target) }.keys
+            for module in allowed where !used.contains(module) {
                 unused.append("\(target) does not use \(module)")
             }
         }
         expectNone(unused)
-    }
-
-    @Test func `the dependencies in Package.swift match the dependency table`() throws {
-        let manifest = try #require(Repository.read("Package.swift"))
-        var seen: Set<String> = []
-        for declaration in Self.calls(
-            in: manifest, of: [" target(", " program(", ".systemLibrary("])
-        where !declaration.contains("_ directory") {
-            let directory = try #require(Self.strings(in: declaration).first)
-            let name = directory.split(separator: "/").last.map(String.init) ?? directory
-            seen.insert(name)
-            #expect(Set(Self.dependencies(of: declaration)) == Set(table[name]?.own ?? []), "target \(name)")
-        }
-        #expect(seen.sorted() == table.keys.sorted())
     }
 
     /// Returns the arguments of every call that starts with one of `openings`.

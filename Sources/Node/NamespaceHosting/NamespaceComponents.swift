@@ -11,6 +11,7 @@ package final class NamespaceComponents {
     package let root: RootReplica
     package let host: NamespaceHost
     let router: NamespaceRouter
+    let peerRouter: PeerRequestRouter
     let relay: RelayService
     package let ports: PortHost
     private let startup: StartupMonitor
@@ -37,6 +38,7 @@ package final class NamespaceComponents {
         hostFailures = HostFailureMonitor(root: root, host: host)
         relay = RelayService(root: root, host: host, health: health)
         router = NamespaceRouter(root: root, rootRouter: components, host: host, relay: relay)
+        peerRouter = PeerRequestRouter(root: root, rootRouter: components, host: host, clients: router)
         controller = PlacementController(root: root, host: host, health: health)
         reporter = NodeReporter(root: root, host: host)
         ports = PortHost(root: root, host: host)
@@ -129,7 +131,13 @@ package final class NamespaceComponents {
     private func handle(_ report: LoopReport) {
         switch report {
         case .status(let status, let id): host.recordStatus(status, of: id.group)
-        case .returned(let request): router.routeAgain(request)
+        case .returned(let routed):
+            guard root.transport.isWaiting(routed.handle) else { return }
+            if let route = routed.route {
+                router.serveOrPark(NamespaceRequest(routed, route))
+            } else {
+                peerRouter.route(routed.request, group: routed.group, on: routed.handle)
+            }
         case .root(let request, let id): host.gateway.handle(request, from: id)
         case .port(let index, let number, let call): ports.perform(call, number: number, ofPort: index)
         case .holdDetached(let hold, let request, let namespace, let handle):

@@ -31,6 +31,8 @@ package final class NamespaceDriver: EventSource {
     func dispatch(on poller: borrowing Poller) {
         http.forEachEvent { event in
             switch event {
+            case .request(let handle, let request) where request.hasPathPrefix("/peer/"):
+                namespaces.peerRouter.route(request, on: handle)
             case .request(let handle, let request): namespaces.router.route(request, on: handle)
             case .closed(let handle):
                 rootScheduler.requestClosed(handle)

@@ -42,7 +42,7 @@ package final class NamespaceHost: EnvironmentAccess {
     private let root: RootReplica
     let loops: ReplicaLoops
     let gateway: RootGateway
-    private let admission: ReplicaAdmission
+    private let capacity: HostingCapacity
     private let directories: DirectoryInventory
     private let ownership: ReplicaOwnership
     /// The history of the root group when the catalogue was last read.
@@ -86,7 +86,7 @@ package final class NamespaceHost: EnvironmentAccess {
         loader = ReplicaLoader(environment: root.environment, workers: root.process.shared.workers)
         directories = DirectoryInventory(root.configuration, pool: root.process.shared.workers.maintenance)
         ownership = ReplicaOwnership(core: root.core, directories: directories)
-        admission = ReplicaAdmission(environment: root.environment, process: root.process)
+        capacity = HostingCapacity(environment: root.environment, process: root.process)
     }
 
     /// Runs `body` on the event loop of each serving replica whose statistics match.
@@ -291,7 +291,7 @@ package final class NamespaceHost: EnvironmentAccess {
         if exchange(&environment.replicaCount, with: 1 + loops.all.count) != 1 + loops.all.count {
             root.invalidateSnapshot()
         }
-        admission.limitClients(beside: replicaCount)
+        capacity.limitClients(beside: replicaCount)
     }
 
     private var replicaCount: Int { loops.all.count + loops.closing.count + loader.count }
@@ -443,7 +443,7 @@ package final class NamespaceHost: EnvironmentAccess {
     private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
         invariant(!isInUse(directory), "two replicas would write to one directory")
         reloading.remove(directory)
-        if let obstacle = admission.obstacle(toOpeningBeside: replicaCount) {
+        if let obstacle = capacity.obstacle(toOpeningBeside: replicaCount) {
             fail(directory, namespace, obstacle)
         } else if isPreparing, !namespace.isSeeded(on: directory.replica) {
             start(directory, namespace, loader.loadNow(directory, settings(of: namespace)), on: poller)

@@ -64,7 +64,7 @@ final class ReplicaLoader: EnvironmentAccess {
         { [configuration, cluster = memberList.cluster, budget = environment.memoryBudget] in
             let replica: Result<LoadedReplica, any Error> = Result {
                 let namespace: Namespace = settings.namespace
-                if let obstacle = ReplicaAdmission.obstacle(
+                if let obstacle = HostingCapacity.obstacle(
                     toLoading: directory, of: namespace, in: configuration.dataDirectory, budget: budget)
                 {
                     throw StartError.failure(obstacle)

@@ -64,7 +64,7 @@ package final class RootReplica: EnvironmentAccess {
         services.admissionHost.onInput = { [weak self] in self?.needsTurn = true }
     }
 
-    var gate: ConnectionAdmission { process.shared.gate }
+    var gate: ConnectionGate { process.shared.gate }
     var restoreWorkers: WorkerPool { process.shared.workers.restores }
     var transport: HTTPTransport { process.http }
     var level: FormatLevel { core.keyspace.agreedLevel }

@@ -85,7 +85,7 @@ private func start(
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> RunOutcome {
     let signals = try withStartError { try SignalSource([.terminate, .interrupt, .hangUp]) }
-    let admission = ConnectionAdmission(configuration, discovery.keyring)
+    let admission = ConnectionGate(configuration, discovery.keyring)
     let handshakes = try withStartError {
         try secrets.map { try HandshakeWorker($0) { report(.warning($0)) } }
     }
@@ -269,7 +269,7 @@ private func startResolver(
 
 /// Starts the threads, runs the node loop on the current one, and stops the threads.
 private func run(
-    _ configuration: NodeConfiguration, _ memberList: MemberList, _ admission: ConnectionAdmission,
+    _ configuration: NodeConfiguration, _ memberList: MemberList, _ admission: ConnectionGate,
     _ secrets: TLSCredentials?, _ resources: consuming StartupResources,
     _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery, seed: UInt64,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void

@@ -20,14 +20,14 @@ struct StartupListener {
     private static let holdTimeout = Instant.TimeAmount.seconds(3)
 
     private let discovery: Discovery
-    private let admission: ConnectionAdmission
+    private let admission: ConnectionGate
     private let standby: Standby?
     private let api: HTTPAPI
     private var held: [(connection: ConnectionID, request: Request, deadline: Instant)] = []
     private var inbound: [Inbound] = []
 
     init(
-        _ configuration: NodeConfiguration, _ discovery: Discovery, _ admission: ConnectionAdmission,
+        _ configuration: NodeConfiguration, _ discovery: Discovery, _ admission: ConnectionGate,
         standby: Standby? = nil
     ) {
         self.standby = standby

@@ -22,7 +22,7 @@ package struct SharedServices {
     package private(set) var main: MainLoopServices?
 
     // All event loops share these.
-    package let gate: ConnectionAdmission
+    package let gate: ConnectionGate
     package let workers: NodeWorkers
     package let ledger: ResourceLedger
     package let memory: SharedMemoryGauge = SharedMemoryGauge()
@@ -43,7 +43,7 @@ package struct SharedServices {
     /// Creates the services of the main event loop.
     package init(
         _ configuration: NodeConfiguration, memberList: MemberList, clock: LoopClock,
-        transport: some ClientTransport & ConnectionAccounting, gate: ConnectionAdmission,
+        transport: some ClientTransport & ConnectionAccounting, gate: ConnectionGate,
         socket: consuming UDPSocket, auditFile: AuditFile?
     ) throws(SystemError) {
         processID = ProcessNumber.next(in: configuration.dataDirectory)

@@ -13,7 +13,7 @@ import TLS
 package final class NodeInputRouter: EnvironmentAccess {
     let environment: NodeEnvironment
     private let doctor: Doctor
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let datagrams: DatagramTransport
     private let serverSecrets: TLSCredentials?
     private let discovery: DiscoveryHandler

@@ -13,7 +13,7 @@ package final class RootPeerRouter: PeerDelegate {
     private let environment: NodeEnvironment
     private let transport: HTTPTransport
     private let responder: Responder
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let diagnostics: DiagnosticsComponents
     private let faultEndpoint: FaultEndpoint
     private let auditEndpoint: AuditEndpoint

@@ -111,7 +111,7 @@ final class ComponentHarness {
     let directory: TemporaryDirectory
     let environment: NodeEnvironment
     let core: ReplicaCore
-    let gate: ConnectionAdmission
+    let gate: ConnectionGate
     let datagrams: DatagramTransport
     let services: RequestServices
     let passwords: PasswordVerifier
@@ -141,7 +141,7 @@ final class ComponentHarness {
         self.events = events
         let memberList = try MemberList(configuration)
         var restored = try createReplica(configuration, memberList)
-        gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
+        gate = ConnectionGate(configuration, try PeerKeyring(name: "n1", keys: []))
         let shared = try SharedServices(
             configuration, memberList: memberList, clock: LoopClock(), transport: transport, gate: gate,
             socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil)

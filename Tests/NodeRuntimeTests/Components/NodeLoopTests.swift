@@ -30,7 +30,7 @@ private final class RunningNode {
             name: "n1", listen: "127.0.0.1:0", dataDirectory: directory.path + "/data",
             members: [("n1", "http://127.0.0.1:21901")])
         configuration.enablesFaults = true
-        let gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
+        let gate = ConnectionGate(configuration, try PeerKeyring(name: "n1", keys: []))
         var server = try makeServer(configuration, HTTP.Limits(), gate, nil) { _ in }
         address = "\(server.boundAddress)"
         let poller = try Poller()

@@ -41,7 +41,7 @@ final class DNSDirectory: EnvironmentAccess {
         root = namespaces.root.handle
         environment = root.environment
         self.port = port
-        let gate: ConnectionAdmission = namespaces.root.services.gate
+        let gate: ConnectionGate = namespaces.root.services.gate
         isConfined = gate.policy.isConfined && gate.exposedAddresses.contains(port.listen)
         host = namespaces.host
         ports = namespaces.ports

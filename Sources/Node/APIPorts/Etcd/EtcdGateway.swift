@@ -17,7 +17,7 @@ extension KVRequestDecoder {
 /// Routes the plain HTTP requests of an etcd port: the JSON gateway's calls, and probes such as `/health`.
 struct EtcdGateway {
     let api: HTTPAPI
-    let gate: ConnectionAdmission
+    let gate: ConnectionGate
 
     func serve(
         _ request: Request, _ decoded: DecodedRequest?, on exchange: some GatewayExchange, at now: Instant,

@@ -297,7 +297,7 @@ final class ReplicaLoop {
     /// Stops a replica that has failed or does not fit. It acknowledges nothing that is not durable, so it
     /// can hand over its leadership and its clients while the node serves the others.
     private func checkHealth(of replica: NamespaceReplica) {
-        if let obstacle = ReplicaAdmission.obstacle(toJoining: replica.environment), replica.isJoining {
+        if let obstacle = HostingCapacity.obstacle(toJoining: replica.environment), replica.isJoining {
             replica.environment.failure = obstacle
         }
         guard let failure = replica.environment.failure, !replica.environment.isStopping else { return }

@@ -92,7 +92,7 @@ final class NodeReporter: EnvironmentAccess {
         var capacity: NodeCapacity = NodeCapacity()
         capacity.maxMemory = environment.memoryBudget.warning
         capacity.diskFree = account.ledger.disk?.space.free ?? 0
-        capacity.diskReserve = ReplicaAdmission.minFreeDisk + root.core.keyspace.checkpointBytes
+        capacity.diskReserve = HostingCapacity.minFreeDisk + root.core.keyspace.checkpointBytes
         capacity.maxReplicas = DescriptorBudget.maxReplicas(
             descriptors: ProcessLimits.raiseDescriptorLimit(0) - configuration.threadDescriptors)
         capacity.replicaMemory = Self.replicaMemory

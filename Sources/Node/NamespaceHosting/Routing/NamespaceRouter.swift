@@ -11,10 +11,14 @@ import ReplicaRuntime
 import RootRuntime
 import Store
 
-/// Passes each request to the replica that it addresses: the root replica, a namespace's replica on this
-/// node, or one on another node.
+/// Passes a client's request to the replica that it addresses: the root replica, a namespace's replica on
+/// this node, or one on another node.
 final class NamespaceRouter: EnvironmentAccess {
-    private static let peerPaths = ["/peer/messages", "/peer/snapshots/", VoteEligibilityCheck.path]
+    private enum Progress {
+        /// The request was passed on, relayed or rejected.
+        case finished
+        case mustWait
+    }
 
     let environment: NodeEnvironment
     private let root: RootReplica
@@ -33,24 +37,8 @@ final class NamespaceRouter: EnvironmentAccess {
 
     func route(_ request: Request, on handle: RequestHandle) {
         if let path = NamespacePath(request.path) { return routeClient(request, path, on: handle) }
-        guard request.hasPathPrefix("/peer/") else {
-            if request.body.isEmpty { return rootRouter.route(request, on: handle) }
-            return rootRouter.route(
-                root.responder.api.movingBodyParameters(of: request) ?? request, on: handle)
-        }
-        guard SplitRequests.isLastPart(request) else { return routePeer(request, on: handle) }
-        guard let whole = root.transport.splitRequests.complete(request) else {
-            return root.responder.rejectPeer(handle, .overloaded, "it lacks a part of the request")
-        }
-        routePeer(whole, on: handle)
-    }
-
-    private func routePeer(_ request: Request, on handle: RequestHandle) {
-        if let group = request.fieldText("parley-group"), !SplitRequests.isEarlierPart(request) {
-            return routePeer(request, group: UInt64(group).map { GroupID($0) }, on: handle)
-        }
-        if request.path.elementsEqual(RelayMessage.path.utf8) { return routeRelayed(request, on: handle) }
-        rootRouter.route(request, on: handle)
+        if request.body.isEmpty { return rootRouter.route(request, on: handle) }
+        rootRouter.route(root.responder.api.movingBodyParameters(of: request) ?? request, on: handle)
     }
 
     func requestClosed(_ handle: RequestHandle) {
@@ -61,21 +49,12 @@ final class NamespaceRouter: EnvironmentAccess {
         if let replica = replica(serving: handle) { replica.loop.send(.drained(handle, replica.id.group)) }
     }
 
-    /// Routes a request that its replica's event loop has returned.
-    func routeAgain(_ routed: RoutedRequest) {
-        guard root.transport.isWaiting(routed.handle) else { return }
-        guard let route = routed.route else {
-            return routePeer(routed.request, group: routed.group, on: routed.handle)
-        }
-        serveOrPark(NamespaceRequest(routed, route))
-    }
-
     /// The replica that may have state for a connection's request.
     private func replica(serving handle: RequestHandle) -> OpenReplica? {
         handle.slot < groups.count ? groups[Int(handle.slot)].flatMap { host.loops[$0] } : nil
     }
 
-    private func pass(
+    func pass(
         _ request: Request, to replica: OpenReplica, on handle: RequestHandle, _ route: RoutedRequest.Route?
     ) {
         while groups.count <= handle.slot { groups.append(nil) }
@@ -83,90 +62,6 @@ final class NamespaceRouter: EnvironmentAccess {
         replica.loop.pass(
             RoutedRequest(request: request, handle: handle, group: replica.id.group, route: route))
     }
-
-    // MARK: Peers
-
-    private func routePeer(_ request: Request, group: GroupID?, on handle: RequestHandle) {
-        let (gate, connection) = (root.gate, root.transport.connectionInfo(of: handle))
-        guard Self.peerPaths.contains(where: { request.path.starts(with: $0.utf8) }),
-            !gate.hasOnlyRestoreProof(request, from: connection)
-        else { return root.responder.rejectUnprovenPeer(on: handle) }
-        if let replica = group.flatMap({ host.loops[$0] }) {
-            guard replica.loop.hasRoom(forPeer: true, bytes: request.body.count) else {
-                return root.responder.rejectPeer(handle, .overloaded, "the replica's event loop is behind")
-            }
-            return pass(request, to: replica, on: handle, nil)
-        }
-        guard gate.rejection(of: request, from: connection) == nil else {
-            return rootRouter.route(request, on: handle)
-        }
-        root.responder.rejectPeer(
-            handle, .namespaceUnavailable, "this node has no replica of the Raft group")
-    }
-
-    private func routeRelayed(_ request: Request, on handle: RequestHandle) {
-        let (gate, http) = (root.gate, root.transport)
-        // The message names the client's certificate, so it must come from a node.
-        guard
-            http.isLocal(handle)
-                || gate.rejection(of: request, from: http.connectionInfo(of: handle)) == nil
-                    && gate.admitsRelay(request, from: http.connectionInfo(of: handle))
-        else { return root.responder.rejectUnprovenPeer(on: handle) }
-        if let level = request.peerLevel, OlderPeers.includes(level) {
-            return root.responder.rejectPeer(handle, .upgradeUnfinished, OlderPeers.upgradeStep)
-        }
-        guard request.method == .post, let message = try? RelayMessage(decoding: request.body) else {
-            return root.responder.rejectPeer(
-                handle, .badRequest, "the body is not a relayed request")
-        }
-        guard message.cluster == memberList.cluster, message.recipient == memberList.localID else {
-            return root.responder.rejectPeer(
-                handle, .misdirectedHost, "the request is for another node")
-        }
-        http.recordRelayMessage(message.id)
-        guard let content = message.content else {
-            http.closeRelayed(message.id, clientClosed: !message.isMonitored)
-            guard message.isMonitored, message.id.number == RelayMessage.heartbeatNumber else {
-                return http.respond(to: handle, Response(status: 204))
-            }
-            let report: [UInt8] = http.report(to: message.id.process).encode()
-            return http.respond(
-                to: handle, Response(status: 200, contentType: "application/octet-stream", body: report))
-        }
-        let origin: RelayOrigin = RelayOrigin(
-            id: message.id, handle: handle, client: content.client, hold: content.hold, write: content.write,
-            isMonitored: message.isMonitored && !http.isOnChannel(handle))
-        if NamespacePath(content.request.path).map({ RestorePlan.isRoute($0.rest) }) == true {
-            http.setOrigin(origin)
-            return rootRouter.route(content.request, on: handle)
-        }
-        guard let replica = host.loops[content.group], replica.status.servesRequests, nodeProblem == nil,
-            RouteScope(content.request.method, content.request.path[...]) == .namespace
-        else {
-            let failure = host.catalogue.values.first { $0.group == content.group }.flatMap(self.failure(of:))
-            let detail = failure.map { "its replica does not work: \($0)" } ?? nodeProblem?.detail
-            return root.responder.rejectPeer(
-                handle, .namespaceUnavailable, detail ?? "it has no replica")
-        }
-        // Another replica can serve the request sooner.
-        guard canServe(content.request, replica) else {
-            return root.responder.rejectPeer(
-                handle, .namespaceUnavailable, "its replica reaches no leader, or waits for its disk")
-        }
-        guard root.freshness.isUsable else {
-            return root.responder.rejectPeer(
-                handle, .namespaceUnavailable, "it has not caught up after its start")
-        }
-        http.setOrigin(origin)
-        let pending = NamespaceRequest(
-            content.request, on: handle, name: replica.name, scope: .namespace)
-        (pending.relayedTo, pending.hasShard) = (content.group, true)
-        pending.request.reservation = request.reservation
-        pending.accessVersion = max(content.accessVersion, root.accessVersion)
-        serveOrPark(pending)
-    }
-
-    // MARK: Clients
 
     private func routeClient(_ original: Request, _ path: NamespacePath, on handle: RequestHandle) {
         if RestorePlan.isRoute(path.rest) { return rootRouter.route(original, on: handle) }
@@ -192,12 +87,11 @@ final class NamespaceRouter: EnvironmentAccess {
         }
     }
 
-    private func serveOrPark(_ pending: NamespaceRequest) {
-        if !serve(pending) { parked.add(pending, at: now) }
+    func serveOrPark(_ pending: NamespaceRequest) {
+        if serve(pending) == .mustWait { parked.add(pending, at: now) }
     }
 
-    /// Serves, relays or rejects a request. Returns false if it must wait.
-    private func serve(_ pending: NamespaceRequest) -> Bool {
+    private func serve(_ pending: NamespaceRequest) -> Progress {
         if let problem = nodeProblem ?? scopeProblem(of: pending) { return reject(pending, problem) }
         guard root.freshness.isUsable || pending.scope == .replica else {
             return expire(pending, "is not served until \(configuration.name) has caught up after its start")
@@ -230,14 +124,14 @@ final class NamespaceRouter: EnvironmentAccess {
             && !replica.statistics.isLeader && root.responder.api.needsCurrentReplica(pending.request)
     }
 
-    private func canServe(_ request: Request, _ replica: OpenReplica) -> Bool {
+    func canServe(_ request: Request, _ replica: OpenReplica) -> Bool {
         let status: ReplicaSummary = replica.status
         guard status.servesRequests, status.isLeftBehind else { return status.servesRequests }
         return !root.responder.api.needsCurrentReplica(request)
             && status.isReady(accessVersion: root.accessVersion)
     }
 
-    private func serve(_ pending: NamespaceRequest, by replica: OpenReplica) -> Bool {
+    private func serve(_ pending: NamespaceRequest, by replica: OpenReplica) -> Progress {
         // The replica authorizes requests with its copy of the permissions, so a token that is known to be
         // revoked must not reach it first.
         let version = pending.scope == .replica ? nil : pending.accessVersion ?? root.accessVersion
@@ -257,16 +151,16 @@ final class NamespaceRouter: EnvironmentAccess {
             return expire(pending, "has too many large requests waiting for its event loop")
         }
         pass(pending.request, to: replica, on: pending.handle, pending.route)
-        return true
+        return .finished
     }
 
     /// Returns why this node's replica of a namespace does not work; nil if it does, or there is none.
-    private func failure(of namespace: Namespace) -> String? {
+    func failure(of namespace: Namespace) -> String? {
         host.directory(of: namespace).flatMap { host.failures.reasons[$0] }
             ?? host.loops[namespace.group]?.status.outOfServiceReason
     }
 
-    private func serveElsewhere(_ pending: NamespaceRequest, _ namespace: Namespace) -> Bool {
+    private func serveElsewhere(_ pending: NamespaceRequest, _ namespace: Namespace) -> Progress {
         invariant(pending.relayedTo == nil, "a request is relayed at most once")
         if namespace.voters.allSatisfy({ $0.node == memberList.localID }) {
             if let failure = failure(of: namespace) {
@@ -288,7 +182,7 @@ final class NamespaceRouter: EnvironmentAccess {
                 relay.forward(request, to: namespace, on: pending.handle)
             }
         }
-        return true
+        return .finished
     }
 
     // MARK: Shards
@@ -297,7 +191,7 @@ final class NamespaceRouter: EnvironmentAccess {
         pending.hasShard ? nil : host.catalogue[pending.name + ".0"]
     }
 
-    private func chooseShard(for pending: NamespaceRequest, _ sharding: Sharding) -> Bool {
+    private func chooseShard(for pending: NamespaceRequest, _ sharding: Sharding) -> Progress {
         let router = ShardRouter(pending.name, sharding, api: root.responder.api)
         let isShard = host.catalogue[pending.name] != nil
         // A probe is public, and has nothing to parse.
@@ -333,7 +227,7 @@ final class NamespaceRouter: EnvironmentAccess {
             case .rejected(let problem): responder.send(problem, to: pending)
             }
         }
-        return true
+        return .finished
     }
 
     private func select(_ shard: Int, of sharding: Sharding, for pending: NamespaceRequest) {
@@ -344,7 +238,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     // MARK: Errors
 
-    private var nodeProblem: Problem? {
+    var nodeProblem: Problem? {
         if environment.isStopping { return Problem(.shuttingDown) }
         return root.core.outOfService.map { Problem(.outOfService, $0.message(node: configuration.name)) }
     }
@@ -356,7 +250,7 @@ final class NamespaceRouter: EnvironmentAccess {
             "this route belongs to the whole cluster, not to a namespace: omit /ns/NAME, --ns and PARLEY_NS")
     }
 
-    private func serveUnknown(_ pending: NamespaceRequest) -> Bool {
+    private func serveUnknown(_ pending: NamespaceRequest) -> Progress {
         switch pending.lookup {
         case .notStarted:
             pending.lookup = .running
@@ -364,8 +258,8 @@ final class NamespaceRouter: EnvironmentAccess {
                 pending.lookup = .finished(failure)
                 self?.retrySoon()
             }
-            return false
-        case .running: return false
+            return .mustWait
+        case .running: return .mustWait
         case .finished(nil):
             return reject(pending, HTTPAPI.problem(NamespaceRejection.notFound(pending.name)))
         case .finished(let failure?):
@@ -375,7 +269,7 @@ final class NamespaceRouter: EnvironmentAccess {
         }
     }
 
-    private func waitForCreation(of namespace: Namespace, _ pending: NamespaceRequest) -> Bool {
+    private func waitForCreation(of namespace: Namespace, _ pending: NamespaceRequest) -> Progress {
         if namespace.awaitsHosts {
             return expire(pending, "was restored, and waits for a host with enough memory")
         }
@@ -384,20 +278,19 @@ final class NamespaceRouter: EnvironmentAccess {
         return expire(pending, "is still being \(work), which needs all of \(nodes)")
     }
 
-    /// Rejects a request whose timeout has passed, and returns whether it did.
-    private func expire(_ pending: NamespaceRequest, _ reason: @autoclosure () -> String) -> Bool {
+    /// Lets a request wait until its timeout, and then rejects it.
+    private func expire(_ pending: NamespaceRequest, _ reason: @autoclosure () -> String) -> Progress {
         // Leave the client time to receive the error before its own timeout.
         let timeout =
             root.responder.api.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
         let deadline = pending.deadline ?? now + timeout
         pending.deadline = deadline
-        return deadline <= now
-            && reject(pending, Problem(.namespaceUnavailable, "the namespace '\(pending.name)' \(reason())"))
+        guard deadline <= now else { return .mustWait }
+        return reject(pending, Problem(.namespaceUnavailable, "the namespace '\(pending.name)' \(reason())"))
     }
 
-    /// Returns true, because the request is finished.
-    @discardableResult private func reject(_ pending: NamespaceRequest, _ problem: Problem) -> Bool {
+    private func reject(_ pending: NamespaceRequest, _ problem: Problem) -> Progress {
         responder.reject(pending, problem)
-        return true
+        return .finished
     }
 }

@@ -77,7 +77,7 @@ package struct DescriptorBudget: Equatable {
 
 /// Starts listening, with as many client connections as the descriptor limit allows and a reserve for peers.
 package func makeServer(
-    _ configuration: NodeConfiguration, _ limits: HTTP.Limits, _ admission: ConnectionAdmission,
+    _ configuration: NodeConfiguration, _ limits: HTTP.Limits, _ admission: ConnectionGate,
     _ handshakes: HandshakeWorker?,
     _ report: (NodeLogEvent) -> Void
 ) throws(ListenError) -> HTTPServer {

@@ -11,11 +11,11 @@ package final class AuditRecorder: LoopComponent {
     package let environment: NodeEnvironment
     private let inFlight: InFlightRequests
     private let auditTrail: any AuditSink
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
 
     init(
         environment: NodeEnvironment, inFlight: InFlightRequests, auditTrail: any AuditSink,
-        gate: ConnectionAdmission
+        gate: ConnectionGate
     ) {
         self.environment = environment
         self.inFlight = inFlight

@@ -45,7 +45,7 @@ package struct RequestServices {
     package let rateLimits: RequestAccounts
 
     package var transport: any ClientTransport { shared.transport }
-    package var gate: ConnectionAdmission { shared.gate }
+    package var gate: ConnectionGate { shared.gate }
     // Only for the root replica.
     package var datagrams: DatagramTransport { shared.mainLoop.datagrams }
     package var inboxes: LinkInboxes { shared.mainLoop.inboxes }

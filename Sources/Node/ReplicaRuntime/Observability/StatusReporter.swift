@@ -14,7 +14,7 @@ package final class StatusReporter: EnvironmentAccess {
     private let core: ReplicaCore
     private let metrics: NodeMetrics
     private let node: any ProcessView
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let faultControl: FaultControl?
     private let lagTracker: ReplicaLagTracker
     private let quorum: QuorumMonitor

@@ -16,7 +16,7 @@ package final class PeerReceiver: EnvironmentAccess {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let metrics: NodeMetrics
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let lagTracker: ReplicaLagTracker
     private let clocks: ClockService
     private let responder: Responder

@@ -24,7 +24,7 @@ package final class PeerValidator: EnvironmentAccess {
     static let removalQuery = "removed"
 
     package let environment: NodeEnvironment
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let core: ReplicaCore
     private let responder: Responder
     private let submitter: CommandSubmitter

@@ -16,12 +16,12 @@ package final class RequestRouter: EnvironmentAccess {
     private let refusals: RefusalResponder
     private let admission: AdmissionControl
     private let accounting: any ConnectionAccounting
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let peers: (Request, RequestHandle) -> Void
     private let dispatch: (Plan, Request, RequestHandle) -> Void
 
     init(
-        services: RequestServices, gate: ConnectionAdmission,
+        services: RequestServices, gate: ConnectionGate,
         peers: @escaping (Request, RequestHandle) -> Void,
         dispatch: @escaping (Plan, Request, RequestHandle) -> Void
     ) {

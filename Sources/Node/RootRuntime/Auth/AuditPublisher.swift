@@ -7,7 +7,7 @@ final class AuditPublisher: LoopComponent {
     let environment: NodeEnvironment
     private let auditor: AuditRecorder
     private let streams: Streams
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let auditTrail: AuditTrail
     private let auditFile: AuditFile?
     private var publishedPosition: UInt64 = 0

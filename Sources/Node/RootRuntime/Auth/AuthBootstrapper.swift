@@ -18,7 +18,7 @@ final class AuthBootstrapper: LoopComponent {
 
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let admission: AdmissionControl
     private let submitter: CommandSubmitter
     private let passwords: PasswordVerifier

@@ -32,7 +32,7 @@ package final class DiscoveryHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let responder: Responder
     private let permissions: PermissionChecker
     private let validator: PeerValidator

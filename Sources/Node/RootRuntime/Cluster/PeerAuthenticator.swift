@@ -29,7 +29,7 @@ struct PeerAuthenticationInputs: Equatable {
 final class PeerAuthenticator: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let admission: AdmissionControl
     private let datagrams: DatagramTransport
     private let peerChannel: any PeerChannel

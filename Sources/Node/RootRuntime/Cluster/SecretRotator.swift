@@ -18,7 +18,7 @@ final class SecretRotator: LoopComponent {
 
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let submitter: CommandSubmitter
     private var nextCheck: Instant = .zero
     private var nextProposal: Instant = .zero

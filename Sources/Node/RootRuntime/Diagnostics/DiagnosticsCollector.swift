@@ -17,7 +17,7 @@ import Text
 package final class DiagnosticsCollector: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let doctor: Doctor
     private let metrics: NodeMetrics
     private let trail: TransitionLog

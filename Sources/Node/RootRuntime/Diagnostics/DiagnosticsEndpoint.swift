@@ -24,7 +24,7 @@ final class DiagnosticsEndpoint: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let gate: ConnectionAdmission
+    private let gate: ConnectionGate
     private let peerChannel: any PeerChannel
     private let faultControl: FaultControl?
     private let responder: Responder

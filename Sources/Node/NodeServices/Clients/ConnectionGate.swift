@@ -14,7 +14,7 @@ import TLS
 /// Admits requests based on transport credentials: TLS, a client certificate, or the cluster key.
 /// Without authentication, it also checks where they come from and which host they name.
 /// Authorization is checked elsewhere.
-package final class ConnectionAdmission: Sendable {
+package final class ConnectionGate: Sendable {
     package let keyring: PeerKeyring
     package let policy: TransportPolicy
     private let api: HTTPAPI

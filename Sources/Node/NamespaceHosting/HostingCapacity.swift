@@ -12,7 +12,7 @@ import TLS
 import WAL
 
 /// Keeps a node safe when the catalogue assigns it more replicas than fit.
-struct ReplicaAdmission {
+struct HostingCapacity {
     /// The client connections that replicas never displace.
     private static let minClients: Int = 64
     /// The free disk space that a new replica needs.
