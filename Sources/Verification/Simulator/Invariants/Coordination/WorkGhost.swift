@@ -57,6 +57,7 @@ struct InboxGhost: Sendable {
     init?(after command: Command, _ keyspace: Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any ParticipantAction: break
+        case .coordinate(.act(let action)) where action.value is ChangeMembers: break
         case .coordinate(.timers(.fire)), .coordinate(.agree): break
         default: return nil
         }
