@@ -46,7 +46,7 @@ public struct AuditedRequest: Sendable {
         // Requests with safe methods are not mutating, so they return here. The exception is a GET of an
         // inbox, which can consume messages.
         let isSafe = request.method == .get || request.method == .head || request.method == .options
-        guard let route, !isSafe || route.entry.pattern.hasPrefix("/inbox/"),
+        guard let route, !isSafe || route == .readInbox || route == .streamInbox,
             plan.isMutating, !route.entry.isRenewal
         else {
             return AuditedRequest(

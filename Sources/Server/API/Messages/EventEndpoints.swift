@@ -166,7 +166,7 @@ extension HTTPAPI {
         return query
     }
 
-    private static func eventNotFound(_ text: String) -> Problem {
+    fileprivate static func eventNotFound(_ text: String) -> Problem {
         Problem(
             .eventNotFound,
             """

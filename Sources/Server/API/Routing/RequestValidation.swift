@@ -120,23 +120,17 @@ extension HTTPAPI {
             throw Problem(.badRequest, "there is more than one Authorization header")
         }
         guard route.method != .get else { return }
-        switch route.id {
-        case .publishEvent, .acknowledgeInbox, .snapshotState,
-            .transferLeadership, .tickClock, .observeClock, .compareClocks, .setLinkFault, .partition,
-            .pauseNode, .slowDisk, .healFaults, .healFault:
-            guard request.field("idempotency-key") == nil else {
-                throw Problem(
-                    .badRequest, "\(route.method.name) \(route.pattern) does not support Idempotency-Key"
-                )
-                .with("header", .text("Idempotency-Key"))
-            }
-        default: break
+        if route.rejectsIdempotencyKey, request.field("idempotency-key") != nil {
+            throw Problem(
+                .badRequest, "\(route.method.name) \(route.pattern) does not support Idempotency-Key"
+            )
+            .with("header", .text("Idempotency-Key"))
         }
         if request.field("parley-fence") != nil, !route.parameters.contains(.fence) {
             throw Problem(.badRequest, "\(route.method.name) \(route.pattern) does not support Parley-Fence")
                 .with("header", .text("Parley-Fence"))
         }
-        guard route.id != .putKey, route.id != .deleteKey, route.settingKind == nil else { return }
+        guard !route.takesPrecondition else { return }
         for name in ["if-match", "if-none-match"] as [StaticString] where request.field(name) != nil {
             throw Problem(
                 .badRequest,

@@ -18,6 +18,8 @@ public struct RouteIndex: Hashable, Sendable {
     static let putKey: RouteIndex = named("putKey")
     static let deleteKey: RouteIndex = named("deleteKey")
     static let incrementKey: RouteIndex = named("incrementKey")
+    static let readInbox: RouteIndex = named("readInbox")
+    static let streamInbox: RouteIndex = named("streamInbox")
     static let leader: RouteIndex = named("leader")
 
     private static func named(_ name: String) -> RouteIndex {
@@ -39,6 +41,12 @@ public final class RouteEntry: Sendable {
         /// The error codes that don't follow from the route's permission and parameters.
         var specificErrors: [ProblemCode] = []
     }
+
+    private static let unloggedRoutes: Set<String> = [
+        "publishEvent", "acknowledgeInbox", "snapshotState", "transferLeadership", "tickClock",
+        "observeClock",
+        "compareClocks", "setLinkFault", "partition", "pauseNode", "slowDisk", "healFaults", "healFault",
+    ]
 
     /// The OpenAPI operation ID.
     public let name: String
@@ -64,6 +72,10 @@ public final class RouteEntry: Sendable {
     /// Whether the route concerns users, roles or tokens. These routes require authentication as soon as a
     /// user exists.
     public let isAuthRoute: Bool
+    /// Set for the routes that don't go through the log, and would otherwise ignore the header.
+    let rejectsIdempotencyKey: Bool
+    /// Whether a write honours `If-Match` and `If-None-Match`.
+    let takesPrecondition: Bool
     let planner: Planner
     let documentation: Documentation
     /// The names of ``parameters``.
@@ -85,6 +97,8 @@ public final class RouteEntry: Sendable {
         callClass = RouteClassifier.callClass(method, pattern, authorization)
         isRenewal = RouteClassifier.onlyRenews(pattern)
         isAuthRoute = pattern == "/auth" || pattern.hasPrefix("/auth/")
+        rejectsIdempotencyKey = Self.unloggedRoutes.contains(name)
+        takesPrecondition = settingKind != nil || ["putKey", "deleteKey"].contains(name)
     }
 
     /// Declares the error codes that are specific to this route.
