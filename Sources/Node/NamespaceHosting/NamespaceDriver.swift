@@ -1,3 +1,4 @@
+import HTTP
 import NodeServices
 import Platform
 import Primitives
