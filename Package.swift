@@ -393,3 +393,16 @@ let package = Package(
 let omittedTargets: [Substring] = Context.environment["OMITTED_TARGETS"]?.split(separator: " ") ?? []
 package.targets.removeAll { omittedTargets.contains($0.name[...]) }
 package.products.removeAll { omittedTargets.contains($0.name[...]) }
+
+// `.ci/unit` keeps only one target and those that it needs.
+if let only = Context.environment["ONLY_TARGET"] {
+    var needed: Set<String> = []
+    func keep(_ name: String) {
+        guard needed.insert(name).inserted else { return }
+        let dependencies: [Target.Dependency] = package.targets.first { $0.name == name }?.dependencies ?? []
+        for case .byNameItem(let other, _) in dependencies { keep(other) }
+    }
+    keep(only)
+    package.targets.removeAll { !needed.contains($0.name) }
+    package.products = []
+}
