@@ -30,6 +30,8 @@ new_seeds lite 1000
 new_seeds std 200
 new_seeds members 400
 new_seeds scarce 300
+check "half-working nodes, lost hosts and leader zones" "$PARLEY_BIN" simulate --profile fleet --from 1 --seeds 11
+check "a proxy that closes, freezes and fails" "$PARLEY_BIN" simulate --profile proxy --from 1 --seeds 9
 check "all faults, and all rare states" "$PARLEY_BIN" simulate --profile std --from 1 --seeds 2000 --twice --marks
 check "every order" "$PARLEY_BIN" explore --states 300000
 summary

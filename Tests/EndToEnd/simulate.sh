@@ -10,13 +10,12 @@ check "members that change" "$parley" simulate --profile members --from 1 --seed
 check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 50
 check "recoveries, power failures and restores" "$parley" simulate --profile lifecycle --from 1 --seeds 3 --twice
 check "namespaces that move" "$parley" simulate --profile placement --from 1 --seeds 4 --twice
-check "half-working nodes, lost hosts and leader zones" "$parley" simulate --profile fleet --from 1 --seeds 11
 check "a follower with a slow disk relays" "$parley" simulate --profile fleet --from 0x43 --seeds 1
 check "a hold moves around a cut link" "$parley" simulate --profile fleet --from 0x101 --seeds 1
 check "logins with a JWT" "$parley" simulate --profile identity --from 1 --seeds 2
 check "inboxes, broadcasts and topics" "$parley" simulate --profile messages --from 1 --seeds 4
 check "damaged logs" "$parley" simulate --profile damage --from 1 --seeds 8
-check "a proxy that closes, freezes and fails" "$parley" simulate --profile proxy --from 1 --seeds 9
+check "a leader whose large packets are lost" "$parley" simulate --profile proxy --from 8 --seeds 1
 
 reports() { # reports EXIT_CODE PATTERN OPTION...
     local output

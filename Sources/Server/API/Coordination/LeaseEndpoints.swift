@@ -120,7 +120,6 @@ extension RouteEntry {
                 json.endObject()
             }
         }
-
     }
 
     /// Writes a key as an array element: a string if it is valid UTF-8, otherwise an object.
