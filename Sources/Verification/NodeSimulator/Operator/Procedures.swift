@@ -14,6 +14,7 @@ final class Procedures {
     private let cluster: Cluster
     private let scheduler: Scheduler
     private let admin: Client
+    private var hasRecovered: Bool = false
 
     init(_ cluster: Cluster) {
         self.cluster = cluster
@@ -31,10 +32,7 @@ final class Procedures {
         }
         admin.token = try await admin.require("POST /auth/bootstrap").json["token"]?.string
         cluster.adminToken = admin.token
-        let grants: [String] = ["*", "orders/*", "carts/*", "ledger/*", "vault/*"].map {
-            #"{"resource":"\#($0)","actions":["read","write","watch","acquire"]}"#
-        }
-        try await admin.require("PUT /auth/roles/app", #"{"grants":[\#(grants.joined(separator: ","))]}"#)
+        try await grantNamespaces()
         try await admin.retry(NamespaceWorkload.grant)
         try await admin.require(
             "PUT /auth/users/app", #"{"roles":["app","scratch"],"password":"correct-horse"}"#)
@@ -45,6 +43,13 @@ final class Procedures {
         try await admin.require("PUT /ns/orders")
         try await admin.require("PUT /ns/carts", #"{"shards":\#(scheduler.plan.number(in: 2...3))}"#)
         try await awaitPlacement()
+    }
+
+    private func grantNamespaces() async throws {
+        let grants: [String] = ["*", "orders/*", "carts/*", "ledger/*", "vault/*"].map {
+            #"{"resource":"\#($0)","actions":["read","write","watch","acquire"]}"#
+        }
+        try await admin.require("PUT /auth/roles/app", #"{"grants":[\#(grants.joined(separator: ","))]}"#)
     }
 
     func perform(_ kind: Kind) async throws {
@@ -64,7 +69,10 @@ final class Procedures {
             try await admin.retry(Request("PATCH /ns/orders", #"{"nodes":\#(nodes)}"#))
         case .leaderTransfer:
             try await admin.send(Request("POST \(scheduler.pickForPlan(["", "/ns/orders"]))/leader/transfer"))
-        case .recovery: try await Recovery(cluster).perform()
+        case .recovery:
+            // Each recovery ends by deleting its namespace, and the grant with it.
+            if exchange(&hasRecovered, with: true) { try await grantNamespaces() }
+            try await Recovery(cluster).perform()
         case .backup:
             // It fails while a namespace is unavailable or is being deleted.
             guard try await cluster.run(["backup", "archive"]) == nil else { return }
