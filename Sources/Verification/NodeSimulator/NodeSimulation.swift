@@ -108,7 +108,9 @@ package enum NodeSimulation {
     private static func runMessages(on cluster: Cluster, procedures: Procedures) async throws {
         let scheduler: Scheduler = cluster.scheduler
         let workloads: [Workload] = [
-            InboxWorkload(cluster, usesLinks: false), InboxWorkload(cluster, usesLinks: true),
+            InboxWorkload(cluster, .logged), InboxWorkload(cluster, .reliable),
+            InboxWorkload(cluster, .stubborn),
+            EventWorkload(cluster),
             BankWorkload(cluster), BroadcastWorkload(cluster), TopicWorkload(cluster),
         ]
         let first: Workload = scheduler.pickForPlan(workloads)

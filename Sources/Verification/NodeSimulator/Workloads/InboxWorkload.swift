@@ -4,21 +4,25 @@ import Simulator
 
 /// Sends numbered messages to one participant through all nodes, and sometimes fills its inbox.
 ///
-/// By default, each accepted message must arrive once and in order. Over a link, a gap may take its place.
+/// By default, each accepted message must arrive once and in order. Over a link, a gap may take its place,
+/// and a stubborn one may come again and in any order.
 final class InboxWorkload: Workload {
+    enum Delivery: String {
+        case logged = ""
+        case reliable = "?delivery=reliable&ordering=fifo"
+        case stubborn = "?delivery=stubborn&ttl=3s"
+    }
+
     private static let burstSize: Int = 300
     private static let burstPadding: String = String(repeating: " ", count: 60_000)
-    /// A process that ends sooner after a message may not have stored that it has one.
-    private static let storingTime: Instant.TimeAmount = .seconds(1)
 
-    private let usesLinks: Bool
-    private let name: String
+    private let delivery: Delivery
     private let home: Machine
     private var count: Int = 0
     /// The accepted messages that have not arrived, and that no later gap stands for.
     private var expected: Set<Int> = []
-    /// The node that has accepted each message, and how many disks it had lost by then.
-    private var accepted: [Int: (node: Machine, lostDisks: Int)] = [:]
+    /// The node that has accepted each message.
+    private var accepted: [Int: Keeper] = [:]
     /// By ID, because an item comes again until its acknowledgement has succeeded.
     private var seen: Set<String> = []
     private var delivered: Set<Int> = []
@@ -26,15 +30,17 @@ final class InboxWorkload: Workload {
     private var isReading: Bool = true
     private var isSending: Bool = true
 
-    init(_ cluster: Cluster, usesLinks: Bool) {
-        self.usesLinks = usesLinks
-        name = usesLinks ? "linked" : "logged"
+    private var name: String { "\(delivery)" }
+    private var usesLinks: Bool { delivery != .logged }
+
+    init(_ cluster: Cluster, _ delivery: Delivery) {
+        self.delivery = delivery
         home = cluster.scheduler.pickForPlan(cluster.voters)
         super.init(cluster)
     }
 
     override func start() {
-        let hasBurst: Bool = scheduler.plan.number(in: 0...3) == 0
+        let hasBurst: Bool = scheduler.plan.number(in: 0...3) == 0 && delivery != .stubborn
         spawn { [self] client in
             try await client.retry(Request("PUT /participants/\(name)?ttl=24h"), to: home, until: \.isSuccess)
             spawn { [self] in try await read(with: $0) }
@@ -57,18 +63,14 @@ final class InboxWorkload: Workload {
 
     private func send(_ padding: String = "", with client: Client) async throws {
         count += 1
-        let (number, sender): (Int, Machine) = (count, client.node)
-        let processes: [SimulatedProcess?] = [sender.server, home.server]
-        let query: String = usesLinks ? "?delivery=reliable&ordering=fifo" : ""
+        let (number, sender, receiver): (Int, Keeper, Keeper) = (count, Keeper(client.node), Keeper(home))
         expected.insert(number)
         let response: Response = try await client.send(
-            Request("POST /messages/\(name)\(query)", "\(number) \(padding)"), to: sender)
+            Request("POST /messages/\(name)\(delivery.rawValue)", "\(number) \(padding)"), to: sender.node)
         guard response.isSuccess else { return _ = expected.remove(number) }
-        accepted[number] = (sender, sender.lostDisks)
-        guard usesLinks else { return }
-        spawn { [self] _ in
-            try await scheduler.sleep(for: Self.storingTime)
-            if processes[0] !== sender.server || processes[1] !== home.server { expected.remove(number) }
+        accepted[number] = sender
+        for keeper in usesLinks ? [sender, receiver] : [] {
+            afterStoring(by: keeper) { [self] in if !$0 { expected.remove(number) } }
         }
     }
 
@@ -80,7 +82,7 @@ final class InboxWorkload: Workload {
                 scheduler.now < cluster.recoveryDeadline(since: progressAt),
                 "\(name) gets neither the accepted messages \(expected.sorted().prefix(9)) nor a gap")
             try await scheduler.sleep(upTo: .milliseconds(800))
-            if usesLinks { expected = expected.filter(isRemembered) }
+            if usesLinks { expected = expected.filter { accepted[$0]?.remembers(in: cluster) ?? true } }
             guard isReading else { continue }
             let page: Response = try await client.send(Request("GET /inbox/\(name)?max=40"), to: home)
             let items: [JSONValue] = page.json["items"]?.elements ?? []
@@ -91,12 +93,6 @@ final class InboxWorkload: Workload {
                 try await client.send(Request("POST /inbox/\(name)/ack?id=\(gap)"), to: home)
             }
         }
-    }
-
-    /// Only the sender's disk knows of a message that is still on a link.
-    private func isRemembered(_ number: Int) -> Bool {
-        guard let (node, lostDisks) = accepted[number] else { return true }
-        return node.lostDisks == lostDisks && cluster.members.contains { $0 === node }
     }
 
     private func receive(_ item: JSONValue) throws {
@@ -110,7 +106,7 @@ final class InboxWorkload: Workload {
         try Invariant.inbox.require(delivered.insert(number).inserted, "\(name) gets \(number) twice")
         expected.remove(number)
         // A request without a response may still be sent later, so its order is undefined.
-        guard accepted[number] != nil else { return }
+        guard accepted[number] != nil, delivery != .stubborn else { return }
         let earlier: Int = last.updateValue(number, forKey: usesLinks ? item["from"]?.string ?? "" : "") ?? 0
         try Invariant.inbox.require(earlier < number, "\(name) gets \(number) after \(earlier)")
     }
