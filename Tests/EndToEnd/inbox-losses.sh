@@ -68,6 +68,27 @@ id=$(call 1 '/messages/expired?channel=x' -d own | jq -r .id)
 call 1 "/inbox/expired/ack?upto=$id" -X POST >/dev/null
 check "which an acknowledgement of one channel leaves to the others" shows 1 'expired?channel=y' gap
 
+register 2 stubborn
+call 1 '/messages/stubborn?delivery=stubborn&ttl=1s' -d arrived >/dev/null
+within 10 shows 2 'stubborn?max=1' arrived
+sleep 2
+has_gap() { call 2 '/inbox/stubborn?max=1000' | json_holds "any(.items[]; .gap) == $1"; }
+check "a stubborn message that expires after it has arrived leaves no gap" has_gap false
+call 1 '/faults/links/n1/n2?ttl=1m' -X PUT --json '{"drop":1}' >/dev/null
+call 1 '/messages/stubborn?delivery=stubborn&ttl=1s' -d lost >/dev/null
+sleep 2
+for i in $NODES; do call "$i" /faults -X DELETE >/dev/null; done
+check "one that has not arrived does" within 15 has_gap true
+
+position=$(call 2 /events | jq -r .position)
+call 3 /events/deploy -d unread >/dev/null
+sleep 1
+end_all
+start_all "${options[@]}"
+await_ready 1 2 3
+has_lost_event() { call 2 "/events?after=$position" | json_holds 'any(.items[]; .gap and .origin == "n3")'; }
+check "an event that all nodes have lost leaves a gap" within 30 has_lost_event
+
 register 2 whole
 over_link 1 whole arrived '&wait=ack'
 restart TERM 1

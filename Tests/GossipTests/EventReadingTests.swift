@@ -73,6 +73,16 @@ import Testing
         #expect(restarted.read(&cursor) == ["gap", "2-6-1"] && restarted.read(&cursor).isEmpty)
     }
 
+    @Test(arguments: [false, true])
+    mutating func `the events of an earlier process are a gap unless a peer has them`(isKept: Bool) throws {
+        #expect(node.read(&cursor).isEmpty)
+        node.gossip.expectEvents(through: try #require(EventID("1-0-1")), at: .zero)
+        if isKept { try node.receive("1-0-1") }
+        node.wait(seconds: 6)
+        #expect(node.read(&cursor) == [isKept ? "1-0-1" : "gap"])
+        #expect(node.gossip.records.map(\.seen.ranges) == [[1...1]])
+    }
+
     @Test mutating func `an eviction is a gap only for the readers that lose an event`() throws {
         try node.receive("2-5-1")
         #expect(node.read(&cursor) == ["2-5-1"])

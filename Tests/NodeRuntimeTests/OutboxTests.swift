@@ -39,6 +39,14 @@ import Testing
         #expect(Array(outbox.awaitedInboxes).isEmpty && outbox.losses == [.inbox("n\(peers[1])")])
     }
 
+    @Test func `a stubborn message that ends is a loss only where no copy has arrived`() {
+        send(1, .stubborn, parts: [1])
+        #expect(outbox.recordReceipt(id(1), .arrived, in: "n2", of: peers[0], at: wall) == [])
+        #expect(Array(outbox.awaitedInboxes) == [.inbox("n3")])
+        for peer in peers { outbox.end(1, .expired, to: peer, at: wall) }
+        #expect(outbox.losses == [.inbox("n3")] && states(1) == [.expired, .expired])
+    }
+
     @Test func `a message is delivered to each recipient once all its fragments are acknowledged`() {
         send(1)
         #expect(states(1) == [.sent, .sent])

@@ -1,4 +1,4 @@
-internal import Primitives
+public import Primitives
 
 /// The order in which readers get events: those of one process by their counters, so that one counter per
 /// process describes a reader's progress on every node.
@@ -62,6 +62,12 @@ extension EventGossip {
         }
     }
 
+    /// Awaits the events of an earlier process of this node, of which no running node may know.
+    public mutating func expectEvents(through id: EventID, at now: Instant) {
+        let index: Int = track(id.stream, at: now)
+        records[index].highest = max(records[index].highest, id.counter)
+    }
+
     /// Stops waiting for the events that anti-entropy does not bring.
     mutating func abandonMissingEvents(at now: Instant) {
         let repairing: [EventStream] = records.filter { record in
@@ -84,19 +90,11 @@ extension EventGossip {
                 lastPosition += 1
                 records[index].abandoned.formUnion(lost.lowerBound...end)
                 records[index].lastLossPosition = lastPosition
+                // Peers learn from the digest that these events existed, and await them in their turn.
+                if records[index].stream.origin == localID { _ = records[index].seen.formUnion(end...end) }
                 settle(index, through: end)
             }
         }
-    }
-
-    /// Counts an event as seen and lost. Peers learn of it from digests, and await it in vain.
-    mutating func abandon(_ id: EventID, at now: Instant) {
-        let index: Int = track(id.stream, at: now)
-        lastPosition += 1
-        _ = records[index].seen.formUnion(id.counter...id.counter)
-        records[index].abandoned.formUnion(id.counter...id.counter)
-        (records[index].highest, records[index].lastLossPosition) = (id.counter, lastPosition)
-        settle(index, through: id.counter)
     }
 
     /// Releases a stream's events up to `counter` to readers, and those that follow without a hole.

@@ -107,18 +107,9 @@ public struct EventGossip: Sendable {
         return id
     }
 
-    /// Uses a counter without an event, so that the readers of all nodes get a gap.
-    public mutating func skipEvent(at now: Instant) {
-        published += 1
-        abandon(EventID(origin: localID, process: process, counter: published), at: now)
-    }
-
-    /// Whether no peer has confirmed one of the events that this process had published by `time`.
-    public func hasUnspreadEvents(publishedBy time: Instant) -> Bool {
-        origins.count > 1
-            && entries.contains {
-                $0.event.id.stream == localStream && $0.event.received <= time && $0.reached.isEmpty
-            }
+    /// The last event of this process; nil if it has published none.
+    public var lastPublished: EventID? {
+        published == 0 ? nil : EventID(origin: localID, process: process, counter: published)
     }
 
     /// Handles a datagram from `peer`. Malformed datagrams and those from unknown nodes are counted and

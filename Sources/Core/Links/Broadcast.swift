@@ -75,6 +75,9 @@ public struct Broadcast: Sendable {
     /// messages waiting for their predecessors (`held`).
     public var load: (pending: Int, held: Int) { (pending.count, causal.heldCount) }
 
+    /// Whether a message waits for a majority or for its predecessors.
+    public var hasUndelivered: Bool { causal.heldCount > 0 || pending.values.contains { !$0.isDelivered } }
+
     /// Broadcasts a message to all nodes, including this one.
     ///
     /// - Throws: ``BroadcastRejection``. The state is then unchanged.

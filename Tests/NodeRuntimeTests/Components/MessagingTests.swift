@@ -109,7 +109,7 @@ import Wire
     @Test func `a repeated message is marked while the original is in the inbox`() throws {
         let note = InboxMessage(
             sender: "n2", recipient: "n1", channel: "c", id: .init(high: 1, low: 1), body: [])
-        for _ in 0..<2 { receiver.deliver(note, mayRepeat: true) }
+        for _ in 0..<2 { receiver.deliver(note, on: .stubborn) }
         #expect(try items().map(\.isDuplicate) == [false, true])
     }
 

@@ -60,7 +60,9 @@ package final class EventLayer {
         return id
     }
 
-    package func beginWithGap(at now: Instant) { events.skipEvent(at: now) }
+    package func expectEvents(through id: EventID, at now: Instant) {
+        events.expectEvents(through: id, at: now)
+    }
 
     func takePayloads() -> [(peer: NodeID, content: [UInt8])] {
         exchange(&payloads, with: [])

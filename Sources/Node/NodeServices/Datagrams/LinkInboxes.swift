@@ -130,6 +130,8 @@ package final class LinkInboxes {
         case full = 1
         /// The participant is not, or no longer, on this node.
         case absent = 2
+        /// A copy of a stubborn message is in the inbox. Its link has no acknowledgements.
+        case arrived = 3
     }
 
     /// Keys of type `String` would join names that differ only in their Unicode form.

@@ -29,9 +29,8 @@ package final class LinkLayer {
 
     /// An event for the users of the links.
     package enum Event {
-        /// A broadcast or a reassembled message from a peer. It may be a duplicate, unless its delivery
-        /// guarantee excludes that.
-        case message([UInt8], from: NodeID, mayRepeat: Bool)
+        /// A broadcast or a reassembled message from a peer.
+        case message([UInt8], from: NodeID, on: DeliveryGuarantee)
         /// The IDs of this node's messages that were consumed from a peer's inbox.
         case receipt(ArraySlice<UInt8>, from: NodeID)
         /// This many broadcasts may not have reached this node.
@@ -70,7 +69,7 @@ package final class LinkLayer {
     private var reassemblers: [NodeID: Reassembler] = [:]
     private var lastMessageNumber: UInt64 = 0
     private var gaps: [NodeID: MissedBroadcasts] = [:]
-    /// Called when a peer begins to await a broadcast from this node.
+    /// Called when this node has sent or received a broadcast.
     package var onBroadcast: () -> Void = {}
 
     /// `process` identifies this run of the node, and increases with each restart.
@@ -255,9 +254,10 @@ package final class LinkLayer {
             case .transmit(let content): payloads.append((peer, content))
             case .deliver(let message) where message.kind == MessageKind.broadcast.rawValue:
                 broadcast.receive(message.bytes, from: peer, at: now, into: &broadcastEffects)
+                onBroadcast()
             case .deliver(let message) where message.kind == MessageKind.fragment.rawValue:
                 if let parcel = reassemblers[peer, default: Reassembler()].receive(message.bytes) {
-                    events.append(.message(parcel, from: peer, mayRepeat: !message.guarantee.isAcknowledged))
+                    events.append(.message(parcel, from: peer, on: message.guarantee))
                 }
             case .deliver(let message) where message.kind == MessageKind.gap.rawValue:
                 var reader: ByteReader = ByteReader(message.bytes)
@@ -291,7 +291,7 @@ package final class LinkLayer {
             case .send(let peer, let bytes):
                 post(bytes, for: .broadcast, to: peer, orReport: 1, at: now)
             case .deliver(let message):
-                events.append(.message(message.bytes, from: message.id.origin, mayRepeat: false))
+                events.append(.message(message.bytes, from: message.id.origin, on: .perfect))
             case .missed(let count): events.append(.missed(count))
             }
         }

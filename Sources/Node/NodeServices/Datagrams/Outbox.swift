@@ -28,9 +28,9 @@ package final class Outbox {
     private var records: [RequestID: MessageRecord] = [:]
     /// The message IDs, oldest first. IDs that no longer have a record are skipped.
     private var order = FIFO<RequestID>()
-    /// Only a reliable message has an `inbox`. It outlasts the record, which may be evicted.
+    /// A fragment has an `inbox` until it is known to have arrived. That outlasts the record.
     private var inFlight: [FragmentID: (id: RequestID, place: Int, inbox: RowKey?)] = [:]
-    private var reliableFragments: [RowKey: Int] = [:]
+    private var awaitedFragments: [RowKey: Int] = [:]
     /// The unacknowledged fragments of each message, by recipient. Fragments of stubborn messages (repeated
     /// until stopped) stay listed.
     private var unacknowledged: [RequestID: [Int: [UInt64]]] = [:]
@@ -43,9 +43,9 @@ package final class Outbox {
     private var awaited: Set<RequestID> = []
     /// The awaited messages whose state has changed.
     package var changed: Set<RequestID> = []
-    /// The inboxes that a reliable message has not reached, until the node has reported that.
+    /// The inboxes that a message has not reached, until the node has reported that.
     package var losses: Set<RowKey> = []
-    /// Called with the inbox of a reliable message that begins to depend on this process, or is lost.
+    /// Called with the inbox of a message that begins to depend on this process, or is lost.
     package var onRisk: (RowKey) -> Void = { _ in }
     package private(set) var counters: [MessageDelivery: [MessageRecord.State: UInt64]] = [:]
 
@@ -85,10 +85,10 @@ package final class Outbox {
     /// Records the fragment numbers under which a message is sent to one recipient.
     package func track(_ numbers: [UInt64], of id: RequestID, to peer: NodeID, index: Int) {
         let inbox: RowKey? =
-            records[id].flatMap { $0.delivery == .reliable ? .inbox($0.recipients[index].inbox) : nil }
+            records[id].map { .inbox($0.recipients[index].inbox) }
         for number in numbers { inFlight[FragmentID(peer: peer, number: number)] = (id, index, inbox) }
-        if let inbox {
-            reliableFragments[inbox, default: 0] += numbers.count
+        if let inbox, !numbers.isEmpty {
+            awaitedFragments[inbox, default: 0] += numbers.count
             onRisk(inbox)
         }
         unacknowledged[id, default: [:]][index] = numbers
@@ -102,15 +102,15 @@ package final class Outbox {
         records[id]?.recipients[index].attempts = max(known, attempts)
     }
 
-    /// The inboxes to which reliable messages are on their way.
-    package var awaitedInboxes: some Sequence<RowKey> { reliableFragments.keys }
+    /// The inboxes to which reliable or stubborn messages are on their way.
+    package var awaitedInboxes: some Sequence<RowKey> { awaitedFragments.keys }
 
     /// Records a fragment's final outcome.
     package func end(_ number: UInt64, _ outcome: LinkLayer.Outcome, to peer: NodeID, at wall: WallTime) {
-        guard let (id, index, inbox) = inFlight.removeValue(forKey: FragmentID(peer: peer, number: number))
-        else { return }
+        let fragment: FragmentID = FragmentID(peer: peer, number: number)
+        let inbox: RowKey? = stopAwaiting(fragment)
+        guard let (id, index, _) = inFlight.removeValue(forKey: fragment) else { return }
         if let inbox {
-            reliableFragments[inbox] = reliableFragments[inbox].flatMap { $0 > 1 ? $0 - 1 : nil }
             // A receipt may have overtaken the link's acknowledgement.
             let state: MessageRecord.State = records[id]?.recipients[index].state ?? .sent
             if outcome != .acknowledged, state == .sent { addLoss(inbox) }
@@ -122,6 +122,14 @@ package final class Outbox {
         case .expired: transition(id, index, to: .expired, at: wall)
         case .lost: transition(id, index, to: .lost, at: wall)
         }
+    }
+
+    /// Returns the inbox that has awaited the fragment, if one still did.
+    private func stopAwaiting(_ fragment: FragmentID) -> RowKey? {
+        guard let inbox = inFlight[fragment]?.inbox else { return nil }
+        inFlight[fragment]?.inbox = nil
+        awaitedFragments[inbox] = awaitedFragments[inbox].flatMap { $0 > 1 ? $0 - 1 : nil }
+        return inbox
     }
 
     package func endFragments(to peer: NodeID, at wall: WallTime) {
@@ -140,17 +148,20 @@ package final class Outbox {
                 $0.node == peer && $0.inbox.hasSameBytes(as: inbox)
             })
         else { return [] }
-        let state: MessageRecord.State =
-            switch outcome {
-            case .removing: .acked
-            case .full: .refused
-            case .absent: .lost
-            }
-        transition(id, index, to: state, at: wall)
-        guard record.delivery == .stubborn, let numbers = unacknowledged[id]?.removeValue(forKey: index)
-        else {
-            return []
+        switch outcome {
+        case .removing: transition(id, index, to: .acked, at: wall)
+        case .full: transition(id, index, to: .refused, at: wall)
+        case .absent: transition(id, index, to: .lost, at: wall)
+        case .arrived: break
         }
+        guard record.delivery == .stubborn, let numbers = unacknowledged[id]?[index] else { return [] }
+        for number in numbers {
+            if let inbox = stopAwaiting(FragmentID(peer: peer, number: number)), outcome == .absent {
+                addLoss(inbox)
+            }
+        }
+        guard outcome != .arrived else { return [] }
+        unacknowledged[id]?[index] = nil
         // Stop tracking these fragments now, because the link reports no outcome once their retransmission is
         // stopped.
         for number in numbers { inFlight[FragmentID(peer: peer, number: number)] = nil }

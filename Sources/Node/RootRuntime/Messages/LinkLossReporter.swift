@@ -1,4 +1,5 @@
 import Gossip
+import Links
 import NodeServices
 import NodeSettings
 import NodeStorage
@@ -6,7 +7,7 @@ import Primitives
 import ReplicaRuntime
 import Store
 
-/// Leaves a gap, through the log, in each inbox whose reliable messages this node has given up.
+/// Leaves a gap, through the log, in each inbox whose messages this node has given up.
 ///
 /// A file records what depends on this process's memory, and the next process leaves the gaps for that. It
 /// needs no quorum, and no response waits for it.
@@ -14,22 +15,25 @@ final class LinkLossReporter: LoopComponent {
     /// What a restart would lose.
     private struct Risks: Equatable {
         var inboxes: Set<RowKey> = []
-        var hasEvents: Bool = false
+        /// The last event of each of the latest processes that have published.
+        var lastEvents: [EventID] = []
 
         static func read(_ reader: inout ByteReader) throws -> Risks {
-            Risks(
-                inboxes: Set(try [String](reading: &reader).map(RowKey.inbox)), hasEvents: try reader.bool())
+            var risks: Risks = Risks(inboxes: Set(try [String](reading: &reader).map(RowKey.inbox)))
+            risks.lastEvents = try [String](reading: &reader).compactMap { EventID($0) }
+            return risks
         }
 
         func encode(into writer: inout ByteWriter) {
             inboxes.compactMap(\.inboxName).sorted().encode(into: &writer)
-            hasEvents.encode(into: &writer)
+            lastEvents.map(\.description).encode(into: &writer)
         }
     }
 
     /// An inbox stays in the file for at least this long, so that a steady flow causes no writes.
     private static let linger: Instant.TimeAmount = .milliseconds(250)
-    /// A broadcast or event has normally been confirmed by this age.
+    private static let rememberedProcesses: Int = 4
+    /// A broadcast has normally been confirmed by this age.
     private static let overdue: Instant.TimeAmount = .milliseconds(600)
 
     let environment: NodeEnvironment
@@ -63,9 +67,9 @@ final class LinkLossReporter: LoopComponent {
             encode: { $0.encode(into: &$1) }, decode: Risks.read)
         inherited = files.durable() ?? Risks()
         risks = inherited
-        nextReview = inherited == Risks() ? .never : .zero
+        nextReview = inherited.inboxes.isEmpty ? .never : .zero
         outbox.losses.formUnion(inherited.inboxes)
-        if inherited.hasEvents { datagrams.events.beginWithGap(at: environment.now) }
+        for id in inherited.lastEvents { datagrams.events.expectEvents(through: id, at: environment.now) }
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -97,16 +101,19 @@ final class LinkLossReporter: LoopComponent {
     /// ``LinkMessageReporter`` has made a record, which also outlasts this node's disk.
     private func isKnownToLog(_ name: String) -> Bool { core.keyspace.inbox(name)?.linkProcess == process }
 
-    /// Broadcasts and events count only from an age on. Otherwise any crash would leave gaps at all nodes.
+    /// A peer's broadcasts count only from an age on. Otherwise any crash would leave gaps at all nodes.
     private func currentRisks(olderThan age: Instant.TimeAmount) -> Risks {
         let time: Instant = Instant(nanoseconds: now.nanoseconds - age.nanoseconds)
         let names: [String] =
             inboxes.names.filter { !isKnownToLog($0) }
             + datagrams.links.peersAwaitingBroadcasts(sentBy: time).map(name(of:))
+            + (datagrams.links.broadcast.hasUndelivered ? [configuration.name] : [])
+        let events: [EventID] =
+            inherited.lastEvents + [datagrams.events.events.lastPublished].compactMap(\.self)
         return Risks(
             inboxes: reporting.union(outbox.losses).union(outbox.awaitedInboxes).union(
                 names.map(RowKey.inbox)),
-            hasEvents: datagrams.events.events.hasUnspreadEvents(publishedBy: time))
+            lastEvents: events.suffix(Self.rememberedProcesses))
     }
 
     private func review() {
@@ -120,7 +127,7 @@ final class LinkLossReporter: LoopComponent {
         current.inboxes.formUnion(exchange(&recent, with: []))
         if current != risks { risks = current }
         let isIdle: Bool =
-            risks == Risks() && inboxes.byteCount == 0 && currentRisks(olderThan: .zero) == risks
+            risks.inboxes.isEmpty && inboxes.byteCount == 0 && currentRisks(olderThan: .zero) == risks
         nextReview = isIdle ? .never : now + Self.linger
     }
 

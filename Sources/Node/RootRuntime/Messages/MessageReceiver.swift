@@ -47,16 +47,19 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
 
     /// Adds a received message to a local inbox. If it is rejected, the sending node is notified.
     func deliver(
-        _ message: InboxMessage, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil, mayRepeat: Bool = false
+        _ message: InboxMessage, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil,
+        on guarantee: DeliveryGuarantee = .perfect
     ) {
         let name = message.recipient.isEmpty ? configuration.name : message.recipient
         let isHere = directory.home(of: name) == memberList.localID
-        if isHere, put(message, stamp, into: name, from: origin, mayRepeat: mayRepeat, wasAccepted: true) {
-            return
-        }
-        guard let origin else { return }
+        let mayRepeat: Bool = !guarantee.isAcknowledged
+        let isKept: Bool =
+            isHere && put(message, stamp, into: name, from: origin, mayRepeat: mayRepeat, wasAccepted: true)
+        guard let origin, !isKept || guarantee == .stubborn else { return }
+        // Only the sender of a stubborn message knows whether an earlier copy has arrived.
         if !isHere, !mayRepeat { outbox.addLoss(.inbox(name)) }
-        sendReceipt(origin, Receipt(verdict: isHere ? .full : .absent, inbox: name, ids: [message.id]))
+        let verdict: LinkInboxes.Outcome = isKept ? .arrived : isHere ? .full : .absent
+        sendReceipt(origin, Receipt(verdict: verdict, inbox: name, ids: [message.id]))
     }
 
     /// Returns false if the message does not fit.
@@ -120,8 +123,7 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
     private func receiveFromLinks() {
         for event in datagrams.links.takeEvents() {
             switch event {
-            case .message(let bytes, let peer, let mayRepeat):
-                receive(bytes, from: peer, mayRepeat: mayRepeat)
+            case .message(let bytes, let peer, let guarantee): receive(bytes, from: peer, on: guarantee)
             case .missed(let count): addGap(missed: count)
             case .retransmitted(let number, let attempts, let peer):
                 outbox.recordRetransmission(number, attempts: attempts, to: peer)
@@ -139,12 +141,12 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
     }
 
     /// Adds a message received over a link to its inbox, and merges the sender's clocks.
-    private func receive(_ bytes: [UInt8], from peer: NodeID, mayRepeat: Bool = false) {
+    private func receive(_ bytes: [UInt8], from peer: NodeID, on guarantee: DeliveryGuarantee) {
         guard let stampedMessage = StampedMessage(bytes) else { return }
         clocks.observe(stampedMessage.stamp, from: peer)
         deliver(
             stampedMessage.message, stampedMessage.stamp,
-            from: stampedMessage.message.recipient.isEmpty ? nil : peer, mayRepeat: mayRepeat)
+            from: stampedMessage.message.recipient.isEmpty ? nil : peer, on: guarantee)
     }
 
     /// Called when a participant is added, removed or moved. Drops its messages unless this node is its home.
