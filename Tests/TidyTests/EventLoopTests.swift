@@ -55,7 +55,7 @@ import Testing
             let lines = Array(file.lines)
             for (index, line) in lines.enumerated()
             where line.indentation == 0 && line.contains("final class ")
-                && (line.contains(": EnvironmentAccess") || line.contains(": LoopComponent"))
+                && line.contains(": EnvironmentAccess")
             {
                 let name = line.prefix { $0 != ":" }.split(separator: " ").last ?? ""
                 counts[String(name)] = Self.storedProperties(ofClassAt: index, in: lines).count

@@ -2,20 +2,18 @@ import HTTP
 import NodeServices
 import Platform
 import Primitives
-package import ReplicaRuntime
+import ReplicaRuntime
 import RootRuntime
 
 /// Passes the native port's requests to their namespaces, and runs the turns of the replicas and the relay.
 package final class NamespaceDriver: EventSource {
     private let namespaces: NamespaceComponents
     private let http: HTTPTransport
-    private let rootScheduler: TurnScheduler
     private let rootWatches: WatchManager
 
-    package init(_ namespaces: NamespaceComponents, rootScheduler: TurnScheduler) {
+    package init(_ namespaces: NamespaceComponents) {
         self.namespaces = namespaces
         http = namespaces.root.transport
-        self.rootScheduler = rootScheduler
         rootWatches = namespaces.root.watches
     }
 
@@ -36,7 +34,7 @@ package final class NamespaceDriver: EventSource {
                 namespaces.peerRouter.route(request, on: handle)
             case .request(let handle, let request): namespaces.router.route(request, on: handle)
             case .closed(let handle):
-                rootScheduler.requestClosed(handle)
+                namespaces.root.responder.notifyClosed(handle)
                 namespaces.router.requestClosed(handle)
                 namespaces.relay.requestClosed(handle)
             case .drained(let handle):

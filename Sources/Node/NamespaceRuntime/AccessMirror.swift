@@ -8,7 +8,7 @@ import ReplicaRuntime
 import Store
 
 /// Keeps a namespace's copy of users and permissions up to date, and has the root replica check passwords.
-final class AccessMirror: LoopComponent, AccessAuthority {
+final class AccessMirror: EnvironmentAccess, AccessAuthority {
     /// How long a follower leaves an update to the leader, whose node may not have the change yet.
     private static let followerDelay = Instant.TimeAmount.milliseconds(200)
     private static let retryInterval = Instant.TimeAmount.milliseconds(500)
@@ -40,11 +40,6 @@ final class AccessMirror: LoopComponent, AccessAuthority {
         passwords = services.shared.passwords
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.timers) { [self] in if deadline <= now { advance() } }
-    }
-
     /// Drops the waiting work, which refers to the replica's other components.
     func cancel() {
         waiting = []
@@ -73,7 +68,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     /// A quiescent group has no client, so it updates its copy when the next request wakes it.
     private var canPropose: Bool { core.leaderHint != nil && !core.raft.isQuiescent }
 
-    private var deadline: Instant {
+    var deadline: Instant {
         if !hasResults, waiting.isEmpty, isCurrent { return .never }
         let access = core.keyspace.access
         if hasResults || waiting.first.map({ access.mirrors($0.version) }) == true { return .zero }
@@ -85,7 +80,8 @@ final class AccessMirror: LoopComponent, AccessAuthority {
         return min(timeout, next.time)
     }
 
-    private func advance() {
+    func advance() {
+        guard deadline <= now else { return }
         for reply in exchange(&replies, with: []) { handle(reply) }
         let access = core.keyspace.access
         let due = waiting.prefix { access.mirrors($0.version) || $0.deadline <= now }

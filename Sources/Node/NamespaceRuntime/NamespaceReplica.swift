@@ -21,8 +21,6 @@ package final class NamespaceReplica: EnvironmentAccess {
     private static let maxSleep = Instant.TimeAmount.milliseconds(500)
     /// A failing disk or link works now and then, and takes a while to count as failed again.
     private static let recoveryTime: Instant.TimeAmount = .seconds(5)
-    private static let openingPhases = TurnPhase.allCases.prefix { $0 != .timers }
-    private static let closingPhases = TurnPhase.allCases.drop { $0 != .timers }
 
     package let environment: NodeEnvironment
     package let directory: ReplicaDirectory
@@ -33,7 +31,6 @@ package final class NamespaceReplica: EnvironmentAccess {
     private let mirror: AccessMirror
     private let root: RootLink
     private let clock: LoopClock
-    private let scheduler = TurnScheduler()
     private let locator: ReplicaLocator
     private let placement: PlacementFollower
     private let workers: ReplicaWorkers
@@ -94,8 +91,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         let network: NetworkComponents = NetworkComponents(services: services, resources: resources)
         network.formatLevels.rootLevel = { root.snapshot.level }
         let components: ReplicaComponents = ReplicaComponents(
-            services: services, network: network, resources: resources, locator: locator, scheduler: scheduler
-        )
+            services: services, network: network, resources: resources, locator: locator)
         let mirror = AccessMirror(services: services, root: root, namespace: namespace.baseName)
         let placement = PlacementFollower(
             services: services, root: root, namespace: namespace)
@@ -103,8 +99,6 @@ package final class NamespaceReplica: EnvironmentAccess {
         services.clocks.countersFrom = namespace.restored.countersFrom
         components.operations.backups.lag.setGroup(
             createdAt: namespace.createdAt, isReady: namespace.isReady)
-        mirror.register(with: scheduler)
-        placement.register(with: scheduler)
         try components.prepare()
 
         let store = restored.checkpoints
@@ -250,8 +244,10 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     package var deadline: Instant {
         if isInTurn || mirror.hasResults { return .zero }
-        return hasOutput ? min(nextTurn, scheduler.nextDeadline) : nextTurn
+        return hasOutput ? min(nextTurn, nextWork) : nextTurn
     }
+
+    private var nextWork: Instant { min(components.turn.deadline, mirror.deadline, placement.deadline) }
 
     /// Begins a turn, if none has begun. Every input to the components must follow this call.
     package func wake() {
@@ -262,7 +258,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         environment.replicaCount = root.snapshot.replicaCount
         components.services.clocks.updateWallTime()
         core.node.setServesClients(root.snapshot.servesClients)
-        for phase in Self.openingPhases { scheduler.run(phase) }
+        components.turn.begin()
     }
 
     package func finishTurn() {
@@ -272,14 +268,18 @@ package final class NamespaceReplica: EnvironmentAccess {
         core.node.setHasClients(
             hasOutput || !replica.isIdle || !replica.holds.isEmpty || environment.isStopping
                 || !placement.namespace.isSettled || replica.health.isActive)
-        for phase in Self.closingPhases { scheduler.run(phase) }
+        components.turn.runTimers()
+        mirror.advance()
+        placement.advance()
+        components.turn.replicate()
+        components.turn.deliver()
         core.sharedAllowance?.finishTurn(&core.node)
         (isInTurn, isWaking) = (false, core.isUnconfirmed)
         updateProgress()
         hasOutput =
             components.hostedReplica.hasOutput || !components.services.buffers.isEmpty
             || !components.operations.downloads.isEmpty
-        nextTurn = min(scheduler.nextDeadline, now + Self.maxSleep * (isQuiescent ? 20 : 1))
+        nextTurn = min(nextWork, now + Self.maxSleep * (isQuiescent ? 20 : 1))
     }
 
     private func updateProgress() {
@@ -325,7 +325,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         holdRequests[handle.slot] = nil
         let inFlight: InFlightRequests = components.services.inFlight
         let hasResponded: Bool = inFlight.last(on: handle)?.isConcluded == true
-        scheduler.requestClosed(handle)
+        components.services.responder.notifyClosed(handle)
         if hasResponded { inFlight.remove(handle) }
     }
 

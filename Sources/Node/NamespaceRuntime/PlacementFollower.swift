@@ -6,7 +6,7 @@ import Store
 
 /// On a namespace's leader, passes the desired replicas from the catalogue to the group, and reports to the
 /// catalogue when the group has adopted them. A shard with quotas also gets the number of shards.
-final class PlacementFollower: LoopComponent {
+final class PlacementFollower: EnvironmentAccess {
     private static let retryInterval: Instant.TimeAmount = .seconds(1)
 
     let environment: NodeEnvironment
@@ -25,17 +25,20 @@ final class PlacementFollower: LoopComponent {
 
     func setPreferredLeader(_ replica: NodeID?) { reconciler.preferredLeader = replica }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in reconciler.deadline(for: namespace, &core.node, at: now) }
-        scheduler.on(.timers) { [self] in
-            if let step = reconciler.takeStep(for: namespace, &core.node, at: now) { perform(step) }
-        }
-        guard namespace.sharding.count > 1 else { return }
-        scheduler.addDeadline { [self] in mustDivideQuotas ? nextDivision : .never }
-        scheduler.on(.timers) { [self] in if mustDivideQuotas, nextDivision <= now { divideQuotas() } }
+    var deadline: Instant {
+        min(
+            reconciler.deadline(for: namespace, &core.node, at: now), mustDivideQuotas ? nextDivision : .never
+        )
     }
 
-    private var mustDivideQuotas: Bool { core.isLeader && core.keyspace.hasUndividedQuotas }
+    func advance() {
+        if let step = reconciler.takeStep(for: namespace, &core.node, at: now) { perform(step) }
+        if mustDivideQuotas, nextDivision <= now { divideQuotas() }
+    }
+
+    private var mustDivideQuotas: Bool {
+        namespace.sharding.count > 1 && core.isLeader && core.keyspace.hasUndividedQuotas
+    }
 
     /// The first quota is divided at once, so that the writes which follow it can't take it whole.
     private func divideQuotas() {

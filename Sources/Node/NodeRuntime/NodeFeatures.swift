@@ -9,12 +9,10 @@ import Store
 /// Creates the event sources that the node's configuration asks for.
 struct NodeFeatures {
     private let process: ProcessResources
-    private let scheduler: TurnScheduler
     private let namespaces: NamespaceComponents
 
-    init(components: RootComponents, scheduler: TurnScheduler) {
+    init(components: RootComponents) {
         process = components.process
-        self.scheduler = scheduler
         namespaces = NamespaceComponents(components)
     }
 
@@ -27,7 +25,7 @@ struct NodeFeatures {
             } catch { throw .failure("can't serve DNS: \(error)") }
         }
         namespaces.host.prepare(on: poller)
-        sources.append(NamespaceDriver(namespaces, rootScheduler: scheduler))
+        sources.append(NamespaceDriver(namespaces))
         sources.append(namespaces.localPorts)
         sources.append(EtcdURLCleaner(namespaces: namespaces))
         do throws(SystemError) {

@@ -19,7 +19,7 @@ final class NodeLoop: EnvironmentAccess {
     private let features: NodeFeatures
     private var sources: [any EventSource] = []
     private let http: HTTPTransport
-    private let scheduler = TurnScheduler()
+    private let work: NodeTurn
     private let calls: NodeScheduler
     private var poller: Poller
     private let signals: SignalSource
@@ -35,9 +35,10 @@ final class NodeLoop: EnvironmentAccess {
         calls = process.shared.scheduler
         self.poller = poller
         self.signals = signals
-        components = RootComponents(core: core, resources: resources, process: process, scheduler: scheduler)
+        components = RootComponents(core: core, resources: resources, process: process)
         root = RootDriver(components)
-        features = NodeFeatures(components: components, scheduler: scheduler)
+        work = NodeTurn(components, driver: root)
+        features = NodeFeatures(components: components)
     }
 
     /// Runs until the node has stopped, or failed.
@@ -73,35 +74,15 @@ final class NodeLoop: EnvironmentAccess {
     }
 
     func turn() {
-        let sources: [any EventSource] = sources
         waitForEvents()
         readEvents()
-        scheduler.run(.wake)
-        scheduler.run(.observe)
-        http.expire(on: poller)
-        scheduler.run(.admission)
-        for source in sources { source.dispatch(on: poller) }
-        calls.runQueued()
-        scheduler.run(.timers)
-        scheduler.run(.replicate)
-        scheduler.run(.beforeEffects)
-        scheduler.run(.effects)
-        scheduler.run(.afterEffects)
-        scheduler.run(.deliver)
-        for source in sources { source.finishTurn(on: poller) }
-        for source in sources { source.flush(on: poller) }
-        scheduler.run(.flush)
-        root.flushPeers()
-        http.flush(on: poller)
-        scheduler.run(.idle)
-        http.clock.endTurn()
-        for source in sources { source.endTurn() }
+        work.run(with: sources, on: poller)
     }
 
     private func waitForEvents() {
         var due = min(http.deadline, root.deadline)
         if due > .zero {
-            due = min(min(due, calls.deadline), scheduler.nextDeadline)
+            due = min(min(due, calls.deadline), work.deadline)
             for source in sources { due = min(due, source.deadline) }
         }
         poller.wait(until: due, into: &ready)

@@ -9,9 +9,9 @@ package protocol EventSource: AnyObject {
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool
     /// Reads the input that must not wait, when more descriptors are ready than one turn handles.
     func readUrgentInput()
-    /// Passes the requests that have arrived to the replicas, after the root replica's `admission` phase.
+    /// Passes the requests that have arrived to the replicas.
     func dispatch(on poller: borrowing Poller)
-    /// Runs after the root replica's `deliver` phase.
+    /// Runs after the root replica has responded to its clients.
     func finishTurn(on poller: borrowing Poller)
     /// Writes the turn's responses to the source's own connections.
     func flush(on poller: borrowing Poller)

@@ -59,6 +59,11 @@ package final class NodeQueryHandler: EnvironmentAccess {
         return true
     }
 
+    func requestClosed(_ handle: RequestHandle) {
+        diagnostics.endpoint.requestClosed(handle)
+        diagnostics.metrics.requestClosed(handle)
+    }
+
     private func serve(_ query: TopQuery, _ traits: RequestTraits, on handle: RequestHandle) {
         let own: RateLimitKey? = permissions.unrestrictedUser(on: handle).map(RateLimitKey.user)
         let flows: (all: [Flow], window: Instant.TimeAmount) = calls.load.flows

@@ -22,13 +22,13 @@ package final class RootComponents: EnvironmentAccess {
     package let inputRouter: NodeInputRouter
     let peerAuth: PeerAuthenticator
     let gossip: GossipDriver
-    let lossReporter: LinkLossReporter
+    let auth: AuthComponents
+    let messaging: MessagingComponents
+    let diagnostics: DiagnosticsComponents
     let shutdown: ShutdownCoordinator
     private let requestRouter: RootRequestRouter
 
-    package init(
-        core: ReplicaCore, resources: ReplicaResources, process: ProcessResources, scheduler: TurnScheduler
-    ) {
+    package init(core: ReplicaCore, resources: ReplicaResources, process: ProcessResources) {
         let services: RequestServices = RequestServices(
             core: core, shared: process.shared, resources: resources)
         let network: NetworkComponents = NetworkComponents(services: services, resources: resources)
@@ -39,14 +39,13 @@ package final class RootComponents: EnvironmentAccess {
         locator = NodeLocator(
             services: services, slots: peerSlots, peerAuth: peerAuth, resolver: process.resolver)
         replica = ReplicaComponents(
-            services: services, network: network, resources: resources, locator: locator, scheduler: scheduler
-        )
+            services: services, network: network, resources: resources, locator: locator)
         let hosted: HostedReplica = replica.hostedReplica
-        let auth: AuthComponents = AuthComponents(
+        auth = AuthComponents(
             services: services, network: network, replica: hosted, process: process)
-        let messaging: MessagingComponents = MessagingComponents(
+        messaging = MessagingComponents(
             services: services, network: network, replica: hosted)
-        let diagnostics: DiagnosticsComponents = DiagnosticsComponents(
+        diagnostics = DiagnosticsComponents(
             services: services, network: network, replica: hosted, operations: replica.operations)
         let faultEndpoint: FaultEndpoint = FaultEndpoint(
             services: services, faultControl: resources.faultControl, injector: network.injector)
@@ -62,26 +61,11 @@ package final class RootComponents: EnvironmentAccess {
         requestRouter = RootRequestRouter(
             replica: replica, auth: auth, messaging: messaging, faultEndpoint: faultEndpoint, queries: queries
         )
-        lossReporter = messaging.lossReporter
         stateObserver = RootStateObserver(services: services, messaging: messaging)
         peerRouter = RootPeerRouter(
             services: services, http: process.http, diagnostics: diagnostics, faultEndpoint: faultEndpoint,
             auditEndpoint: auth.auditEndpoint, discovery: discovery)
         inputRouter = NodeInputRouter(services: services, discovery: discovery, peers: process.peers)
-
-        // In each phase, these hooks run after those of the replica. Diagnostics take their samples after the
-        // gossip timers have run, and before gossip publishes its changes.
-        let components: [any LoopComponent] = [
-            diagnostics.endpoint, collector, gossip, AuditPublisher(services: services), services.rateLimits,
-            auth.largeBodies, messaging.receiver, MemberBootstrapper(services: services), peerAuth,
-            messaging.reporter, lossReporter, discovery, shutdown, EventNotifier(services: services),
-            auth.auditEndpoint, auth.logins.requests, auth.logins.discovery,
-            diagnostics.metrics, readmission, SecretRotator(services: services),
-            CertificateRenewer(services: services),
-            AuthBootstrapper(services: services, passwords: passwords), AccessPublisher(services: services),
-        ]
-        for component in components { component.register(with: scheduler) }
-        scheduler.addDeadline { [sampler = replica.operations.sampler] in sampler.nextSample }
         collector.issuerChecks = { [issuers = auth.logins.discovery] in issuers.checks }
         attachToReplica()
         updateGate()

@@ -92,7 +92,7 @@ package final class RootDriver: EnvironmentAccess {
     package func finishJobs() {
         peers.stop()
         clocks.storeFinalValues()
-        root.lossReporter.storeFinalRisks()
+        root.messaging.lossReporter.storeFinalRisks()
         for executor in executors { executor.finish() }
     }
 

@@ -47,6 +47,8 @@ final class RootRequestRouter: RequestDelegate {
 
     func attempt(_ plan: LocalPlan, on handle: RequestHandle) -> Bool { queries.attempt(plan, on: handle) }
 
+    func requestClosed(_ handle: RequestHandle) { queries.requestClosed(handle) }
+
     func resume(_ request: PendingRequest, failure: ProblemCode?) {
         switch request {
         case .message(let handle, let plan):

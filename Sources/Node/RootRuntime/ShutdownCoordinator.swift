@@ -4,7 +4,7 @@ import Primitives
 import ReplicaRuntime
 
 /// Stops the node gracefully: its replicas drain, and then its connections close. None is reset.
-final class ShutdownCoordinator: LoopComponent {
+final class ShutdownCoordinator: EnvironmentAccess {
     private static let closeTimeout: Instant.TimeAmount = .seconds(1)
     private static let handshakeTimeout: Instant.TimeAmount = .milliseconds(100)
 
@@ -26,11 +26,10 @@ final class ShutdownCoordinator: LoopComponent {
         self.gossip = gossip
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.timers) { [self] in if environment.needsRestart, drain.began == nil { beginRestart() } }
-        // Peers stay connected until then, because the requests in flight depend on their messages.
-        scheduler.on(.afterEffects) { [self] in if drain.isDrained { closeConnections() } }
-    }
+    func restartIfNeeded() { if environment.needsRestart, drain.began == nil { beginRestart() } }
+
+    /// Peers stay connected until then, because the requests in flight depend on their messages.
+    func closeIfDrained() { if drain.isDrained { closeConnections() } }
 
     var hasStopped: Bool { now >= endsAt }
 

@@ -18,7 +18,6 @@ import Testing
     init() throws {
         root = try ComponentHarness()
         replica = try ComponentHarness()
-        mirror.register(with: replica.scheduler)
     }
 
     private func snapshot() -> RootSnapshot {
@@ -36,8 +35,8 @@ import Testing
         }
         guard case .verifyPassword(let id, _, "bob", _, _)? = sent.last else { throw UnexpectedPlan() }
         mirror.receive(.verdict(id: id, .wrong))
-        #expect(rejected.isEmpty && replica.scheduler.nextDeadline == .zero)
-        replica.scheduler.run(.timers)
+        #expect(rejected.isEmpty && mirror.deadline == .zero)
+        mirror.advance()
         #expect(rejected == ["bob"])
         #expect(replica.core.pending.count == pendingBefore + 1, "a drain must wait for the other verdict")
     }
@@ -47,10 +46,10 @@ import Testing
         mirror.catchUp { _ in hasResumed = true }
         guard case .catchUp(let id)? = sent.last else { throw UnexpectedPlan() }
         mirror.receive(.caughtUp(id: id, accessVersion: 7, failure: nil))
-        replica.scheduler.run(.timers)
+        mirror.advance()
         #expect(!hasResumed)
         replica.advance(by: .seconds(1))
-        replica.scheduler.run(.timers)
+        mirror.advance()
         #expect(hasResumed)
     }
 }

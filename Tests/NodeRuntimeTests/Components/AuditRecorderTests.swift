@@ -11,7 +11,6 @@ import Testing
 
     init() throws {
         harness = try ComponentHarness()
-        harness.services.auditor.register(with: harness.scheduler)
     }
 
     private var records: [AuditRecord] { harness.services.auditTrail.newest(AuditQuery(), limit: 10) }
@@ -35,8 +34,8 @@ import Testing
 
     @Test func `a write whose client disconnects is recorded once`() throws {
         let (_, handle) = try harness.request(.put, "/kv/a", body: "v")
-        harness.scheduler.requestClosed(handle)
-        harness.scheduler.requestClosed(handle)
+        harness.services.auditor.recordDisconnect(of: handle)
+        harness.services.auditor.recordDisconnect(of: handle)
         #expect(records.count == 1)
     }
 }

@@ -26,39 +26,37 @@ import Workers
     }
 
     private func start(reasonNotCurrent: String? = nil) throws -> BackupCoordinator {
-        let backups = BackupCoordinator(
-            services: harness.services, mailbox: try Mailbox(capacity: 4), diskQueue: WorkQueue(capacity: 4),
-            backupQueue: queue, writer: 7, uploads: try makePool(), reasonNotCurrent: { reasonNotCurrent })
-        backups.register(with: harness.scheduler)
-        return backups
+        try BackupCoordinator(
+            services: harness.services, mailbox: Mailbox(capacity: 4), diskQueue: WorkQueue(capacity: 4),
+            backupQueue: queue, writer: 7, uploads: makePool(), reasonNotCurrent: { reasonNotCurrent })
     }
 
-    private func run(after duration: Instant.TimeAmount) {
+    private func run(_ backups: BackupCoordinator, after duration: Instant.TimeAmount) {
         harness.advance(by: duration)
-        harness.scheduler.run(.timers)
+        backups.advance()
     }
 
     @Test func `a due backup waits for a checkpoint, and fails if none is written`() throws {
         let backups = try start()
-        #expect(harness.scheduler.nextDeadline <= harness.environment.startedAt + .seconds(10))
-        run(after: .seconds(10))
+        #expect(backups.deadline <= harness.environment.startedAt + .seconds(10))
+        run(backups, after: .seconds(10))
         // A worker lists the destination first.
         for _ in 0..<1_000 where backups.schedule?.isAudited == false {
             CurrentThread.sleep(for: .milliseconds(10))
-            run(after: .milliseconds(50))
+            run(backups, after: .milliseconds(50))
         }
         #expect(backups.schedule?.requiredIndex == harness.core.keyspace.appliedIndex)
         #expect(queue.takeAll().isEmpty && backups.schedule?.failure == nil)
-        run(after: .seconds(61))
+        run(backups, after: .seconds(61))
         #expect(backups.schedule?.failure != nil && harness.takeWarnings().count == 1)
     }
 
     @Test func `a node that is not current takes no backup, and warns once after a grace period`() throws {
         let backups = try start(reasonNotCurrent: "partitioned")
-        run(after: .seconds(10))
+        run(backups, after: .seconds(10))
         #expect(harness.takeWarnings().isEmpty)
-        run(after: .seconds(5))
-        run(after: .seconds(5))
+        run(backups, after: .seconds(5))
+        run(backups, after: .seconds(5))
         #expect(harness.takeWarnings().map { $0.hasSuffix("partitioned") } == [true])
         #expect(queue.takeAll().isEmpty && backups.schedule?.requiredIndex == nil)
     }
@@ -71,7 +69,6 @@ import Workers
         let downloads = BackupDownloads(
             services: harness.services, backupQueue: queue,
             longPolls: LongPollManager(services: harness.services))
-        downloads.register(with: harness.scheduler)
         func list() throws -> RequestHandle {
             let (request, handle) = try harness.request(.get, "/health")
             guard case .local(let plan) = request.plan else { throw UnexpectedPlan() }
@@ -82,7 +79,7 @@ import Workers
         #expect(queue.takeAll().count == BackupDownload.limit)
         #expect(harness.status(of: try list()) == 503)
 
-        harness.scheduler.requestClosed(handles[0])
+        downloads.remove(handles[0])
         let accepted = try list()
         downloads.handleReport(BackupReport(handle: accepted, content: .listed([]))) { _ in
             Issue.record("no damage expected")

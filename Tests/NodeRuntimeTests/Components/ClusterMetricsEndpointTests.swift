@@ -20,10 +20,9 @@ import Testing
         let endpoint = ClusterMetricsEndpoint(
             services: harness.services, validator: PeerValidator(services: harness.services),
             history: { MetricsHistory() })
-        endpoint.register(with: harness.scheduler)
         let handles = try (0..<3).map { _ in try harness.request(.get, "/metrics/cluster").1 }
         for handle in handles.prefix(2) { endpoint.serve(RequestTraits(), on: handle) }
-        harness.scheduler.requestClosed(handles[1])
+        endpoint.requestClosed(handles[1])
 
         let query = try #require(harness.peers.requests.first)
         let report = PeerReport.responded(
@@ -31,11 +30,11 @@ import Testing
         #expect(endpoint.handleReport(report))
         #expect(harness.transport.responses.isEmpty)
 
-        harness.environment.now = harness.scheduler.nextDeadline
-        harness.scheduler.run(.wake)
+        harness.environment.now = endpoint.deadline
+        endpoint.expireQuery()
         endpoint.serve(RequestTraits(), on: handles[2])
         #expect(handles.map { harness.transport.text(of: $0).contains(expected) } == [true, false, true])
         #expect(harness.peers.requests.count == 2)
-        #expect(harness.scheduler.nextDeadline == .never)
+        #expect(endpoint.deadline == .never)
     }
 }

@@ -122,7 +122,6 @@ final class ComponentHarness {
         dispatch: { [unowned self] in dispatched.insert($2) })
     let transport = FakeTransport()
     let peers = FakePeerChannel()
-    let scheduler = TurnScheduler()
     private let events: Mailbox<NodeLogEvent>
     /// What the replica has reported to its clients.
     private(set) var effects: [ReplicaEffect] = []

@@ -26,7 +26,6 @@ import Testing
         let endpoint = DiagnosticsEndpoint(
             services: harness.services, validator: PeerValidator(services: harness.services),
             collector: collector, memoryBreakdown: { breakdown })
-        endpoint.register(with: harness.scheduler)
         return endpoint
     }
 
@@ -44,7 +43,7 @@ import Testing
         let handles = try (0..<3).map { _ in try harness.request(.get, "/doctor").1 }
         for handle in handles { endpoint.serve(RequestTraits(), on: handle) }
         try #require(harness.peers.requests.count == 2)
-        harness.scheduler.requestClosed(handles[2])
+        endpoint.requestClosed(handles[2])
 
         let query = harness.peers.requests[0]
         #expect(
@@ -54,9 +53,9 @@ import Testing
             !endpoint.handleReport(.failed(peer: query.peer, batch: 1, reason: "refused", reached: false)))
         #expect(harness.transport.responses.isEmpty)
 
-        harness.environment.now = harness.scheduler.nextDeadline
-        harness.scheduler.run(.wake)
+        harness.environment.now = endpoint.deadline
+        endpoint.expireQuery()
         #expect(handles.map { harness.transport.text(of: $0).contains("node_down") } == [true, true, false])
-        #expect(harness.scheduler.nextDeadline == .never)
+        #expect(endpoint.deadline == .never)
     }
 }

@@ -24,7 +24,6 @@ import Wire
         let control = FaultControl()
         injector = FaultInjector(services: harness.services, control: control)
         endpoint = FaultEndpoint(services: harness.services, faultControl: control, injector: injector)
-        injector.register(with: harness.scheduler)
     }
 
     @discardableResult private func setFault(_ effect: String, to name: String = "n2") throws -> RequestHandle
@@ -47,9 +46,9 @@ import Wire
         #expect(isSentAtOnce())
         try setFault(#"{"block":true}"#)
         #expect(!isSentAtOnce() && !injector.isCut(from: peer))
-        harness.environment.now = harness.scheduler.nextDeadline
-        harness.scheduler.run(.timers)
-        #expect(isSentAtOnce() && harness.scheduler.nextDeadline == .never)
+        harness.environment.now = injector.deadline
+        injector.runTimers()
+        #expect(isSentAtOnce() && injector.deadline == .never)
     }
 
     @Test func `the client gets its response when all peers have replied`() throws {

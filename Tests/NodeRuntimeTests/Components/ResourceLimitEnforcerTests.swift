@@ -29,12 +29,11 @@ import Workers
             publish: { [probe] shortage, _ in probe.published = shortage },
             measureMemory: { [probe] in probe.usedMemory + probe.freedMemory },
             trimMemory: { [probe] in probe.freedMemory = 0 })
-        resources.register(with: harness.scheduler)
     }
 
     private func check() {
         harness.advance(by: ResourceMonitor.checkInterval)
-        harness.scheduler.run(.wake)
+        resources.checkIfDue()
     }
 
     /// Whether a put is accepted.

@@ -85,7 +85,7 @@ extension ClientTransport {
         send(.endStream(origin(of: handle)?.end(last) ?? last), to: handle)
     }
 
-    /// Aborts the response. The components' cleanup hooks do not run unless the caller also calls
+    /// Aborts the response. The components keep their state for it unless the caller also calls
     /// ``Responder/notifyClosed(_:)``.
     package func close(_ handle: RequestHandle) { send(.close, to: handle) }
     package func reportDrain(of handle: RequestHandle) { send(.reportDrain, to: handle) }

@@ -7,7 +7,7 @@ import Primitives
 package import Store
 
 /// Writes an audit record for every request that changes something or is rejected.
-package final class AuditRecorder: LoopComponent {
+package final class AuditRecorder: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let inFlight: InFlightRequests
     private let auditTrail: any AuditSink
@@ -21,10 +21,6 @@ package final class AuditRecorder: LoopComponent {
         self.inFlight = inFlight
         self.auditTrail = auditTrail
         self.gate = gate
-    }
-
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.onRequestClosed { [self] in recordDisconnect(of: $0) }
     }
 
     func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
@@ -41,7 +37,7 @@ package final class AuditRecorder: LoopComponent {
     }
 
     /// Records that the client disconnected during a write. The write may still be applied.
-    private func recordDisconnect(of handle: RequestHandle) {
+    func recordDisconnect(of handle: RequestHandle) {
         guard let request = inFlight[handle] else { return }
         request.conclude(isDenied: false, count: {}, audit: { auditTrail.record(makeRecord(of: request)) })
     }

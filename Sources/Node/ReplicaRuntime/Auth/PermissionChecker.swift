@@ -9,7 +9,7 @@ package import Store
 import WatchProtocol
 
 /// Decides what the authenticated client of a request may do and see, based on its current permissions.
-package final class PermissionChecker: LoopComponent {
+package final class PermissionChecker: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let inFlight: InFlightRequests
@@ -25,9 +25,7 @@ package final class PermissionChecker: LoopComponent {
         self.admission = admission
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.onRequestClosed { [self] in inFlight.last(on: $0)?.caller = nil }
-    }
+    func requestClosed(_ handle: RequestHandle) { inFlight.last(on: handle)?.caller = nil }
 
     /// Why a connection may no longer keep its lease alive; nil if it may.
     func denial(ofLease lease: String, on handle: RequestHandle) -> AccessRejection? {

@@ -6,7 +6,7 @@ import Store
 
 /// Reauthorizes open requests when users, permissions or tokens change. It checks every open request, not
 /// just known long-lived kinds, so that no kind can be missed.
-final class Reauthorizer: LoopComponent {
+final class Reauthorizer: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -45,12 +45,10 @@ final class Reauthorizer: LoopComponent {
         holds = replica.holds
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in authenticator.nextExpiry }
-        // Reauthorize before any response is built from the new state.
-        scheduler.on(.beforeEffects) { [self] in if isDue { reauthorize() } }
-        scheduler.on(.deliver) { [self] in if isDue { finishPass() } }
-    }
+    var deadline: Instant { authenticator.nextExpiry }
+
+    func reauthorizeIfDue() { if isDue { reauthorize() } }
+    func finishPassIfDue() { if isDue { finishPass() } }
 
     /// Whether the auth state has changed, or a token has expired, since the last ``finishPass()``.
     private var isDue: Bool {

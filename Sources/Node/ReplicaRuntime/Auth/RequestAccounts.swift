@@ -3,7 +3,7 @@ package import Admission
 package import NodeServices
 
 /// Ties the tickets of native requests to their connections.
-package final class RequestAccounts: LoopComponent {
+package final class RequestAccounts: EnvironmentAccess {
     package let environment: NodeEnvironment
     package let accounting: any ConnectionAccounting
     private let admission: AdmissionControl
@@ -21,11 +21,7 @@ package final class RequestAccounts: LoopComponent {
         self.refusals = refusals
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.on(.idle) { [self] in
-            admission.limiter.settle(at: now, hasLimits: admission.access.hasLimits)
-        }
-    }
+    package func settle() { admission.limiter.settle(at: now, hasLimits: admission.access.hasLimits) }
 
     /// Returns whether the client may start another long-lived request, and rejects the request if not.
     package func mayBegin(_ slot: Slot, on handle: RequestHandle, _ traits: RequestTraits) -> Bool {

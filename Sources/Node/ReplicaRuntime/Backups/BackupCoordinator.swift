@@ -12,7 +12,7 @@ import Workers
 
 /// Schedules a replica's backups: a full one at each interval, and incremental files in
 /// between.
-package final class BackupCoordinator: LoopComponent {
+package final class BackupCoordinator: EnvironmentAccess {
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
     /// After a promotion, the elections of all groups go before their checkpoints and backups.
     private static let promotionDelay: Instant.TimeAmount = .seconds(5)
@@ -34,8 +34,8 @@ package final class BackupCoordinator: LoopComponent {
     /// The version of the node's settings, and the branch, for which the schedule was made.
     private var scheduledFor: (version: Int, branch: HistoryID?)
     private let writer: UInt64
-    /// The hooks are registered only once backups are on, because they run in every turn.
-    private weak var unregistered: TurnScheduler?
+    /// Until backups are on, a turn does no work for them.
+    private var wasEverOn: Bool = false
     /// Whether this process has listed the destination.
     private var hasStarted: Bool = false
     /// The histories that a standby site has taken over.
@@ -92,6 +92,7 @@ package final class BackupCoordinator: LoopComponent {
             BackupScheduler(plan: $0, next: start + min($0.interval, delay))
         }
         schedule?.writer = writer
+        if schedule != nil { wasEverOn = true }
     }
 
     private var isOutdated: Bool {
@@ -114,28 +115,27 @@ package final class BackupCoordinator: LoopComponent {
         (manifest, auditor, auditFailures, nextMarker) = (ManifestWriter(), BackupAuditor(), (0, ""), .zero)
         branches.reset()
         lag.restart(with: schedule?.plan)
-        if let scheduler = unregistered.take() { register(with: scheduler) }
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        guard schedule != nil else { return unregistered = scheduler }
-        clockSteps.register(with: scheduler)
-        lag.register(with: scheduler)
-        scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
-        scheduler.on(.timers) { [self] in
-            if environment.lacksCheckpoint { advanceFirstCheckpoint() }
-            if core.isRemoved, !wasRemoved {
-                wasRemoved = true
-                flush()
-            }
-            if awaitsHistory, core.keyspace.historyID != nil, core.currentAsOf != nil {
-                awaitsHistory = false
-                schedule?.skipInitialDelay(at: now)
-            }
-            if schedule?.next ?? .never <= now { followSettings() }
-            advanceFullBackup()
-            advanceIncremental()
+    var deadline: Instant { min(schedule?.next ?? .never, incremental?.next ?? .never) }
+
+    func recordClockSteps() { if wasEverOn { clockSteps.check() } }
+    func sampleLag() { if wasEverOn { lag.sample() } }
+
+    func advance() {
+        guard wasEverOn else { return }
+        if environment.lacksCheckpoint { advanceFirstCheckpoint() }
+        if core.isRemoved, !wasRemoved {
+            wasRemoved = true
+            flush()
         }
+        if awaitsHistory, core.keyspace.historyID != nil, core.currentAsOf != nil {
+            awaitsHistory = false
+            schedule?.skipInitialDelay(at: now)
+        }
+        if schedule?.next ?? .never <= now { followSettings() }
+        advanceFullBackup()
+        advanceIncremental()
     }
 
     private func advanceFirstCheckpoint() {

@@ -26,7 +26,7 @@ struct BackupDownload {
 
 /// Lists backups and streams them to clients at the pace at which each client reads. The backups are the
 /// node's regular checkpoints (state snapshots).
-package final class BackupDownloads: LoopComponent {
+package final class BackupDownloads: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -45,11 +45,7 @@ package final class BackupDownloads: LoopComponent {
         self.longPolls = longPolls
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in hasReadyDownload ? .zero : .never }
-        scheduler.on(.deliver) { [self] in if !active.isEmpty { readNextPieces() } }
-        scheduler.onRequestClosed { [self] in remove($0) }
-    }
+    var deadline: Instant { hasReadyDownload ? .zero : .never }
 
     package var isEmpty: Bool { active.isEmpty }
 
@@ -171,12 +167,13 @@ package final class BackupDownloads: LoopComponent {
         transport.endStream(handle)
     }
 
-    private func remove(_ handle: RequestHandle) {
+    func remove(_ handle: RequestHandle) {
         if active.removeValue(forKey: handle) != nil { backupQueue.deliver(.close(handle)) }
     }
 
     /// Starts reading the next chunk for each client that has consumed most of the previous one.
-    private func readNextPieces() {
+    func readNextPieces() {
+        guard !active.isEmpty else { return }
         for (handle, download) in active where wantsPiece(handle, download) {
             guard let rest = download.remaining else { continue }
             active[handle]?.isReading = true

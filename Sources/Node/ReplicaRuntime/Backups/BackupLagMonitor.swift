@@ -9,7 +9,7 @@ import Store
 import Workers
 
 /// Measures how much of a replica's writes the loss of all nodes would cost.
-package final class BackupLagMonitor: LoopComponent {
+package final class BackupLagMonitor: EnvironmentAccess {
     /// A lag of less than this is not worth refining.
     private static let tolerance: Instant.TimeAmount = .seconds(1)
     private static let maxEntriesWithoutCommand: Int = 16
@@ -61,10 +61,6 @@ package final class BackupLagMonitor: LoopComponent {
         saveWatermark()
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.on(.afterEffects) { [self] in sample() }
-    }
-
     /// An upper bound of the age of the oldest applied write that the destination lacks, or the replica's
     /// uptime if none is known.
     package var age: Instant.TimeAmount {
@@ -112,7 +108,7 @@ package final class BackupLagMonitor: LoopComponent {
         lag.addBound(after: watermark.index, instant(of: watermark.time))
     }
 
-    private func sample() {
+    func sample() {
         let applied: LogIndex = core.keyspace.appliedIndex
         let isWaitingToBootstrap: Bool = isFounder && applied == .zero
         let current: Instant? = core.isReady || isWaitingToBootstrap ? now : core.currentAsOf

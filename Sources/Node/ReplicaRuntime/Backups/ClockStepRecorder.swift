@@ -5,7 +5,7 @@ import Primitives
 import Store
 
 /// On a leader, records the steps of the clock in the log, so that a restore can find a time in it.
-final class ClockStepRecorder: LoopComponent {
+final class ClockStepRecorder: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
@@ -24,9 +24,6 @@ final class ClockStepRecorder: LoopComponent {
         downtime.to = wall
     }
 
-    /// The step must precede the writes of its turn.
-    func register(with scheduler: TurnScheduler) { scheduler.on(.wake) { [self] in check() } }
-
     /// A clock that was set back may have been corrected during the downtime, so no time in it is reliable.
     private func checkDowntime() {
         hasCheckedDowntime = true
@@ -40,7 +37,7 @@ final class ClockStepRecorder: LoopComponent {
         submitter.submitInternal(.act(AnyAction(step)))
     }
 
-    private func check() {
+    func check() {
         if !hasCheckedDowntime, core.currentAsOf != nil { checkDowntime() }
         // A replica reads the wall clock when it wakes, which may be long after `now`.
         let current: Int64 = wall.milliseconds - (Clock.now() - .zero).milliseconds

@@ -3,7 +3,7 @@ import Primitives
 import Store
 
 /// Proposes the lock delay that `parley restore` has saved, ahead of this replica's first clients.
-final class LockDelayProposer: LoopComponent {
+final class LockDelayProposer: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
@@ -20,12 +20,10 @@ final class LockDelayProposer: LoopComponent {
         delay = saved
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.wake) { [self] in
-            guard core.keyspace.memberList.version == 0, next <= now else { return }
-            // A proposal waits only a few election timeouts for a leader.
-            next = now + configuration.electionTimeout
-            submitter.submitInternal(.act(AnyAction(DelayLocks { $0.delay = delay })))
-        }
+    func propose() {
+        guard core.keyspace.memberList.version == 0, next <= now else { return }
+        // A proposal waits only a few election timeouts for a leader.
+        next = now + configuration.electionTimeout
+        submitter.submitInternal(.act(AnyAction(DelayLocks { $0.delay = delay })))
     }
 }

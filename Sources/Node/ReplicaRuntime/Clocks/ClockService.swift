@@ -10,7 +10,7 @@ import Store
 import Wire
 
 /// Keeps the process's logical clocks, and corrects the wall clock when the cluster finds it wrong.
-package final class ClockService: LoopComponent {
+package final class ClockService: EnvironmentAccess {
     private static let maxAwaiting: Int = 1_000
     private static let maxMarkWait: Instant.TimeAmount = .seconds(1)
 
@@ -50,11 +50,9 @@ package final class ClockService: LoopComponent {
         try? files?.write(ClockMarks(reserving: logical, after: files?.durable(), at: wall))
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.onRequestClosed { [self] in timestamped.remove($0) }
-        scheduler.addDeadline { [self] in nextMarkCheck }
-        scheduler.on(.timers) { [self] in if nextMarkCheck <= now { checkMarks() } }
-    }
+    var deadline: Instant { nextMarkCheck }
+
+    func requestClosed(_ handle: RequestHandle) { timestamped.remove(handle) }
 
     /// Sets the environment's wall-clock times at the start of an event loop iteration.
     package func updateWallTime() {
@@ -119,7 +117,8 @@ package final class ClockService: LoopComponent {
         nextMarkCheck = now + (files.hasFailed ? .seconds(1) : .milliseconds(awaitingMarks.isEmpty ? 20 : 1))
     }
 
-    private func checkMarks() {
+    func checkMarks() {
+        guard nextMarkCheck <= now else { return }
         nextMarkCheck = .never
         reserve()
         let isOver: Bool = nextMarkCheck == .never || files?.hasFailed == true

@@ -1,11 +1,10 @@
 package import NodeSettings
 
-/// Builds the components of one replica, layer by layer, and registers them with the event loop.
+/// Builds the components of one replica, layer by layer.
 ///
 /// A component retains only components of earlier layers. Calls to later layers go through closures that
 /// capture `unowned`, so there are no retain cycles.
 package struct ReplicaComponents {
-
     package let services: RequestServices
     package let network: NetworkComponents
     package let hostedReplica: HostedReplica
@@ -15,10 +14,11 @@ package struct ReplicaComponents {
     package let queries: ReplicaQueryHandler
     package let requestRouter: RequestRouter
     package let inputRouter: InputRouter
+    package let turn: ReplicaTurn
 
     package init(
         services: RequestServices, network: NetworkComponents, resources: ReplicaResources,
-        locator: any PeerLocator, scheduler: TurnScheduler
+        locator: any PeerLocator
     ) {
         self.services = services
         self.network = network
@@ -46,7 +46,9 @@ package struct ReplicaComponents {
             snapshots: cluster.snapshots, hostedReplica: hostedReplica, resumer: resumer)
 
         replica.longPolls.onDue = { [unowned resumer] in resumer.resume($0, isOver: $1) }
-        for component in registrationOrder(effectRouter) { component?.register(with: scheduler) }
+        turn = ReplicaTurn(
+            services: services, network: network, replica: replica, operations: operations, cluster: cluster,
+            drain: drain, effects: effectRouter)
     }
 
     /// Initializes the components from the restored state, before the first turn.
@@ -54,28 +56,5 @@ package struct ReplicaComponents {
         precondition(services.admissionHost.authority != nil, "the replica can't check passwords")
         services.permissions.assessAuthState()
         try operations.serviceState.restore(from: services.records)
-    }
-
-    /// Returns the components in the order in which their hooks run, both within each event loop phase and
-    /// when a request closes.
-    private func registrationOrder(_ effectRouter: EffectRouter) -> [(any LoopComponent)?] {
-        let replica: HostedReplica = hostedReplica
-        return [
-            services.responder, replica, effectRouter, operations.resources, operations.sampler,
-            services.auditor, replica.holds, network.injector, replica.voteCheck,
-            operations.consistency,
-            network.formatLevels, network.linkProber, cluster.membership, operations.restoredLocks,
-            operations.backups,
-            // The reauthorizer runs after membership, and before any component that delivers data to a
-            // client.
-            Reauthorizer(services: services, replica: replica), operations.serviceState,
-            services.explainer, replica.deferred, drain, services.clocks,
-            replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
-            replica.watches, replica.streamer, replica.reaper, replica.waiterRenewer,
-            replica.heartbeats, replica.health, replica.messages, replica.inboxes.renewer,
-            // These come after the component that releases a disconnected client's lease, because that
-            // release still needs the caller's permissions.
-            services.tracer, services.permissions, cluster.peerConnections,
-        ]
     }
 }

@@ -11,6 +11,7 @@ package protocol RequestDelegate: AnyObject {
     /// Returns false to leave the query to the replica.
     func attempt(_ plan: LocalPlan, on handle: RequestHandle) -> Bool
     func resume(_ request: PendingRequest, failure: ProblemCode?)
+    func requestClosed(_ handle: RequestHandle)
 }
 
 /// Follows the parts of the replicated state that the replica does not act on.

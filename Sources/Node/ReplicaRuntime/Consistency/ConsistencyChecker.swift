@@ -10,7 +10,7 @@ import Store
 import Workers
 
 /// Runs the hashing threads that compare the replicas' states, and serves `GET /verify`.
-package final class ConsistencyChecker: LoopComponent {
+package final class ConsistencyChecker: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -35,7 +35,7 @@ package final class ConsistencyChecker: LoopComponent {
 
     private var job: DigestJob?
     private var waiting: [Request] = []
-    private var deadline = Instant.never
+    private(set) var deadline = Instant.never
     /// Whether the current mismatch has already been logged.
     private var hasLoggedMismatch = false
 
@@ -48,11 +48,6 @@ package final class ConsistencyChecker: LoopComponent {
         self.serviceState = serviceState
         pool = services.shared.workers.maintenance
         pacer = services.shared.workers.bulkPacer
-    }
-
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.timers) { [self] in if deadline <= now { expireRequests() } }
     }
 
     func perform(_ effect: ConsistencyEffect) {
@@ -104,7 +99,8 @@ package final class ConsistencyChecker: LoopComponent {
     }
 
     /// Ends the requests that can't be served.
-    private func expireRequests() {
+    func expireRequests() {
+        guard deadline <= now else { return }
         deadline = .never
         let open = waiting.filter { transport.isWaiting($0.handle) }
         waiting = []

@@ -37,7 +37,7 @@ extension OutOfService {
 
 /// Handles a node that is out of service (see `Node.takeOutOfService`): ends the client requests in
 /// flight and fails `/readyz`.
-package final class OutOfServiceHandler: LoopComponent {
+package final class OutOfServiceHandler: EnvironmentAccess {
     private static let pollInterval: Instant.TimeAmount = .milliseconds(10)
 
     package let environment: NodeEnvironment
@@ -69,18 +69,17 @@ package final class OutOfServiceHandler: LoopComponent {
         self.reaper = reaper
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in markerRetry }
-        scheduler.on(.afterEffects) { [self] in
-            if markerRetry <= now {
-                markerRetry = .never
-                writeMarker()
-            }
-            if let reason = core.node.outOfService {
-                stayOutOfService(reason)
-            } else if core.outOfService != nil {
-                returnToService()
-            }
+    var deadline: Instant { markerRetry }
+
+    func followState() {
+        if markerRetry <= now {
+            markerRetry = .never
+            writeMarker()
+        }
+        if let reason = core.node.outOfService {
+            stayOutOfService(reason)
+        } else if core.outOfService != nil {
+            returnToService()
         }
     }
 

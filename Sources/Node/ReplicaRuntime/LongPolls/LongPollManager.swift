@@ -7,7 +7,7 @@ import Replication
 import Store
 
 /// Suspends requests until the event that they wait for occurs, or until their deadline.
-package final class LongPollManager: LoopComponent {
+package final class LongPollManager: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -38,15 +38,13 @@ package final class LongPollManager: LoopComponent {
         rateLimits = services.rateLimits
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in waiters.deadline }
-        scheduler.on(.deliver) { [self] in resumeDue() }
-        scheduler.onRequestClosed { [self] handle in
-            guard let waiter = waiters.remove(handle) else { return }
-            cancel(waiter)
-            if case .completion(let request, let plan, _) = waiter.cause, plan.idempotencyKey != nil {
-                onLeft(request)
-            }
+    var deadline: Instant { waiters.deadline }
+
+    func requestClosed(_ handle: RequestHandle) {
+        guard let waiter = waiters.remove(handle) else { return }
+        cancel(waiter)
+        if case .completion(let request, let plan, _) = waiter.cause, plan.idempotencyKey != nil {
+            onLeft(request)
         }
     }
 

@@ -5,7 +5,7 @@ import WatchProtocol
 
 /// Ends streams and long polls with an error when the node no longer learns of changes, so that their clients
 /// fail over.
-final class StaleClientReaper: LoopComponent {
+final class StaleClientReaper: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -33,12 +33,9 @@ final class StaleClientReaper: LoopComponent {
         self.holds = holds
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.deliver) { [self] in if deadline <= now { endStaleClients() } }
-    }
+    func endStaleClientsIfDue() { if deadline <= now { endStaleClients() } }
 
-    private var deadline: Instant {
+    var deadline: Instant {
         if waiters.isEmpty, watches.isEmpty, streams.count == 0, holds.isEmpty { return .never }
         return staleness.nextCheck
     }

@@ -6,7 +6,7 @@ package import Primitives
 import WatchProtocol
 
 /// Starts response streams, and sends each stream the new data from its `StreamSource`.
-package final class StreamManager: LoopComponent {
+package final class StreamManager: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let transport: any ClientTransport
     private let streams: Streams
@@ -25,11 +25,9 @@ package final class StreamManager: LoopComponent {
         rateLimits = services.rateLimits
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in streams.deadline }
-        scheduler.on(.deliver) { [self] in sendDue() }
-        scheduler.onRequestClosed { [self] in streams.remove($0) }
-    }
+    var deadline: Instant { streams.deadline }
+
+    func requestClosed(_ handle: RequestHandle) { streams.remove(handle) }
 
     /// Starts a stream. Its first lines are sent at the end of the event loop iteration.
     package func begin(
@@ -67,7 +65,7 @@ package final class StreamManager: LoopComponent {
     }
 
     /// Sends new data to the streams that are due.
-    private func sendDue() {
+    func sendDue() {
         guard streams.deadline <= now else { return }
         lockStates.beginTurn()
         defer { topicChunks.clear() }

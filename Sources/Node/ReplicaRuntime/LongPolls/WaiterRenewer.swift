@@ -5,7 +5,7 @@ import Store
 
 /// Renews the leases of the requests that wait in the replicated state, for as long as their clients are
 /// connected to this node. All requests of one lifetime share a lease, and thus one log entry per interval.
-final class WaiterRenewer: LoopComponent {
+final class WaiterRenewer: EnvironmentAccess {
     private struct SharedLease {
         let id: RequestID
         /// May include requests whose clients have left since the last renewal.
@@ -30,7 +30,7 @@ final class WaiterRenewer: LoopComponent {
     private let longPolls: LongPollManager
     /// By lifetime in milliseconds.
     private var leases: [Int64: SharedLease] = [:]
-    private var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
     /// When the last renewal that is known to be applied was submitted. Later entries did not exist then.
     private(set) var confirmedAt: Instant = .zero
 
@@ -42,12 +42,6 @@ final class WaiterRenewer: LoopComponent {
         responder = services.responder
         submitter = services.submitter
         self.longPolls = longPolls
-    }
-
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        // Only after the turn's effects do the waiters agree with the state.
-        scheduler.on(.deliver) { [self] in if deadline <= now { renewDue() } }
     }
 
     /// Starts renewing a request. One that `isRepeat` has not been renewed since its client left.
@@ -86,7 +80,8 @@ final class WaiterRenewer: LoopComponent {
         deadline = min(deadline, now + delay)
     }
 
-    private func renewDue() {
+    func renewDue() {
+        guard deadline <= now else { return }
         for lifetime in leases.keys.sorted() {
             guard var lease = leases[lifetime], lease.renewAt <= now else { continue }
             let requests: [RequestID] =

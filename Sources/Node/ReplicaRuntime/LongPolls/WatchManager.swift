@@ -10,7 +10,7 @@ import WatchProtocol
 package import Watches
 
 /// Serves watches of keys: `WatchTable` decides what to send, and this class sends it.
-package final class WatchManager: LoopComponent {
+package final class WatchManager: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -36,13 +36,7 @@ package final class WatchManager: LoopComponent {
         table = WatchTable(isShard: shard != nil, at: environment.startedAt)
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.deliver) { [self] in sendDue() }
-        scheduler.onRequestClosed { [self] in remove($0) }
-    }
-
-    private var deadline: Instant {
+    var deadline: Instant {
         // `inout`, because reading the property would copy the table.
         func deadline(of table: inout WatchTable) -> Instant { table.deadline }
         // Watches are paused while the revision history is incomplete, so they need no deadline. The replica
@@ -77,7 +71,7 @@ package final class WatchManager: LoopComponent {
 
     /// Sends new events to the watches. The events come from the revision history, so nothing is sent while
     /// it is incomplete.
-    private func sendDue() {
+    func sendDue() {
         // `inout`, because reading the properties would copy the table and the store.
         func isDue(_ table: inout WatchTable) -> Bool {
             !table.isIdle && table.hasWork(upTo: core.keyspace.revision, at: now)

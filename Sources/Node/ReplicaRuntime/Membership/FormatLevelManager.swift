@@ -58,7 +58,7 @@ package struct MemberLevels {
 
 /// Tracks the format level (the version of the disk and peer formats) that each member supports. The leader
 /// raises the cluster's level once all members support a higher one.
-package final class FormatLevelManager: LoopComponent {
+package final class FormatLevelManager: EnvironmentAccess {
     private typealias PendingWrite = BackgroundTask<Result<FormatLevel, DataDirectoryError>>
 
     private static let retryInterval: Instant.TimeAmount = .seconds(1)
@@ -90,11 +90,6 @@ package final class FormatLevelManager: LoopComponent {
             own: environment.configuration.maxFormatLevel, peers: environment.memberList.peers.count)
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.timers) { [self] in if deadline <= now { advance() } }
-    }
-
     func recordPeer(level: FormatLevel?, version: String?, at index: Int) {
         levels.record(level, version: version, of: index)
     }
@@ -118,7 +113,7 @@ package final class FormatLevelManager: LoopComponent {
     }
 
     /// When to try next to write the cluster's format level to disk, or to raise it.
-    private var deadline: Instant {
+    var deadline: Instant {
         let agreed: FormatLevel = core.keyspace.agreedLevel
         return min(
             agreed > persistedLevel ? nextWriteCheck : .never,
@@ -127,7 +122,8 @@ package final class FormatLevelManager: LoopComponent {
 
     /// Writes the cluster's format level to disk and, on the leader, proposes the highest level that all
     /// members support.
-    private func advance() {
+    func advance() {
+        guard deadline <= now else { return }
         if core.keyspace.agreedLevel > persistedLevel, nextWriteCheck <= now {
             nextWriteCheck = now + Self.pollInterval
             if let pendingWrite { finish(pendingWrite) } else { persist(core.keyspace.agreedLevel) }

@@ -6,7 +6,7 @@ import Store
 import Wire
 
 /// Updates all per-peer components when the committed membership changes.
-final class MembershipManager: LoopComponent {
+final class MembershipManager: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let peerChannel: any PeerChannel
@@ -34,11 +34,9 @@ final class MembershipManager: LoopComponent {
         self.locator = locator
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.beforeEffects) { [self] in
-            if core.node.memberChanges != appliedChanges { update() }
-            if !departed.isEmpty { notifyRemoved() }
-        }
+    func followChanges() {
+        if core.node.memberChanges != appliedChanges { update() }
+        if !departed.isEmpty { notifyRemoved() }
     }
 
     /// Updates all per-peer state to match the node's current links. `newPeer` is a previously unknown peer

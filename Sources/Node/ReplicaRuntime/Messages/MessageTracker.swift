@@ -6,7 +6,7 @@ import Primitives
 import Store
 
 /// Stamps the messages that clients send through the log, and reports what became of any sent message.
-final class MessageTracker: LoopComponent {
+final class MessageTracker: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let waiters: Waiters
@@ -23,11 +23,9 @@ final class MessageTracker: LoopComponent {
         (responder, permissions, self.longPolls) = (services.responder, services.permissions, longPolls)
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.afterEffects) { [self] in
-            guard !outbox.changed.isEmpty else { return }
-            for id in exchange(&outbox.changed, with: []) { waiters.wake(.delivery(id)) }
-        }
+    func wakeSenders() {
+        guard !outbox.changed.isEmpty else { return }
+        for id in exchange(&outbox.changed, with: []) { waiters.wake(.delivery(id)) }
     }
 
     /// Returns the write with this node's timestamps and trace; nil if it has rejected the request.

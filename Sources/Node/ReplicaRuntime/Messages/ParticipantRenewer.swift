@@ -4,7 +4,7 @@ import Primitives
 import Store
 
 /// Renews the leases of the participants whose inboxes have a reader at this node.
-final class ParticipantRenewer: LoopComponent {
+final class ParticipantRenewer: EnvironmentAccess {
     private static let minInterval: Instant.TimeAmount = .seconds(1)
 
     let environment: NodeEnvironment
@@ -14,16 +14,11 @@ final class ParticipantRenewer: LoopComponent {
     private let submitter: CommandSubmitter
     /// When each recent reader's lease was renewed, and when a reader that waits needs the next renewal.
     private var renewals: [RowKey: (last: Instant, next: Instant)] = [:]
-    private var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
 
     init(services: RequestServices) {
         (environment, core, submitter) = (services.environment, services.core, services.submitter)
         (waiters, streams) = (services.waiters, services.streams)
-    }
-
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.timers) { [self] in if deadline <= now { renewWaiting() } }
     }
 
     func noteReader(of name: String) {
@@ -46,7 +41,8 @@ final class ParticipantRenewer: LoopComponent {
         ) { _ in }
     }
 
-    private func renewWaiting() {
+    func renewWaiting() {
+        guard deadline <= now else { return }
         for name in renewals.filter({ $0.value.next <= now }).keys.compactMap(\.inboxName).sorted() {
             renewals[.inbox(name)] = nil
             if waiters.has(.inbox(name)) || streams.has(.inbox(name)) || streams.has(.topic(.inbox(name))) {

@@ -10,7 +10,7 @@ import Telemetry
 
 /// Adds a sample to the metrics history at each interval. It reads only a few counters, and never wakes an
 /// idle namespace.
-package final class MetricsSampler: LoopComponent {
+package final class MetricsSampler: EnvironmentAccess {
     private struct Totals {
         let time: Instant
         let activity: NodeMetrics.Activity
@@ -36,9 +36,7 @@ package final class MetricsSampler: LoopComponent {
         calls = services.admission.scheduler.node
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.on(.observe) { [self] in if nextSample <= now { sample() } }
-    }
+    func sampleIfDue() { if nextSample <= now { sample() } }
 
     private func sample() {
         // The first interval is short, so that a new node has something to show.

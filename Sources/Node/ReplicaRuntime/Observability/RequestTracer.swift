@@ -7,7 +7,7 @@ package import Primitives
 import Replication
 
 /// Creates this node's spans for requests that carry a W3C trace context, and logs them.
-package final class RequestTracer: LoopComponent {
+package final class RequestTracer: EnvironmentAccess {
     package let environment: NodeEnvironment
     /// The traced requests in flight.
     private var traced: [RequestHandle: TracedRequest] = [:]
@@ -20,9 +20,7 @@ package final class RequestTracer: LoopComponent {
         self.environment = environment
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.onRequestClosed { [self] in traced[$0] = nil }
-    }
+    func requestClosed(_ handle: RequestHandle) { traced[handle] = nil }
 
     package func nextSpanID() -> UInt64 { spans.next() }
 

@@ -6,7 +6,7 @@ import Primitives
 import Replication
 
 /// Builds the response context of writes, and times the stages of those that ask for `?explain`.
-final class WriteExplainer: LoopComponent {
+final class WriteExplainer: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     /// The timings of the writes in flight that asked for an explanation.
@@ -20,11 +20,7 @@ final class WriteExplainer: LoopComponent {
         self.core = core
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.afterEffects) { [self] in
-            if !writeTimes.isEmpty { writeTimes.recordCommit(core.commitIndex, at: turnEnd) }
-        }
-    }
+    func recordCommit() { if !writeTimes.isEmpty { writeTimes.recordCommit(core.commitIndex, at: turnEnd) } }
 
     func begin(_ id: RequestID) { writeTimes.begin(id, at: now) }
 

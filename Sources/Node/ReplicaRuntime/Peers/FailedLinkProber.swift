@@ -7,7 +7,7 @@ import Primitives
 ///
 /// Followers send each other no Raft messages, so without a probe they would report a link as down long after
 /// it has recovered.
-final class FailedLinkProber: LoopComponent {
+final class FailedLinkProber: EnvironmentAccess {
     static let interval = Instant.TimeAmount.seconds(1)
     private static let maxLeaderSilence: Instant.TimeAmount = .seconds(5)
 
@@ -22,11 +22,6 @@ final class FailedLinkProber: LoopComponent {
         self.environment = environment
         self.core = core
         self.probe = probe
-    }
-
-    /// Needs no deadline, because gossip wakes every node that has peers at least once a second.
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.timers) { [self] in if nextProbe <= now { probeFailedLinks() } }
     }
 
     private func logLinkTests() {
@@ -44,7 +39,9 @@ final class FailedLinkProber: LoopComponent {
                     + "heartbeats pass: check firewalls, proxies and the MTU"))
     }
 
-    private func probeFailedLinks() {
+    /// Needs no deadline, because gossip wakes every node that has peers at least once a second.
+    func probeFailedLinks() {
+        guard nextProbe <= now else { return }
         nextProbe = now + Self.interval
         logLinkTests()
         // The leader's heartbeats already probe every link.

@@ -9,7 +9,7 @@ import Wire
 
 /// Applies the active faults to peer traffic, the disk and the event loop. It exists only if fault injection
 /// is enabled.
-package final class FaultInjector: LoopComponent {
+package final class FaultInjector: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let peerChannel: any PeerChannel
@@ -26,11 +26,7 @@ package final class FaultInjector: LoopComponent {
         self.control = control
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in control.deadline }
-        scheduler.on(.timers) { [self] in runTimers() }
-        scheduler.on(.idle) { [self] in pauseIfRequested() }
-    }
+    var deadline: Instant { control.deadline }
 
     /// Returns whether a batch of peer messages should be sent now. If not, an injected fault has delayed it,
     /// or dropped it without notifying the receiver or this node's Raft.
@@ -116,7 +112,7 @@ package final class FaultInjector: LoopComponent {
     }
 
     /// Expires faults and releases the delayed transfers that are due.
-    private func runTimers() {
+    func runTimers() {
         guard control.deadline <= now else { return }
         for fault in control.table.expire(at: now) {
             log(fault.id, fault.kind, "has expired")
@@ -133,7 +129,7 @@ package final class FaultInjector: LoopComponent {
     }
 
     /// Applies an injected pause, during which no timer, message or client is handled.
-    private func pauseIfRequested() {
+    package func pauseIfRequested() {
         guard let duration = control.pause else { return }
         control.pause = nil
         onPause(duration)

@@ -5,7 +5,7 @@ import NodeSettings
 import Primitives
 
 /// Tracks the connections from each peer. When the last one closes, the peer's process may be gone.
-package final class PeerConnections: LoopComponent {
+package final class PeerConnections: EnvironmentAccess {
     private struct Peer {
         var connections: Set<ConnectionID> = []
         /// When the last one closed, while the peer's release is still known.
@@ -35,13 +35,9 @@ package final class PeerConnections: LoopComponent {
         byLink = Array(repeating: Peer(), count: environment.memberList.peers.count)
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        // The format level is raised only in a later phase, so this needs no deadline.
-        scheduler.on(.wake) { [self] in if nextReview <= now { forgetSilentPeers() } }
-        scheduler.onRequestClosed { [self] handle in
-            guard transport.connection(of: handle).map(contains) == true else { return }
-            core.step(.peerRequestClosed(PeerRequestID(handle)))
-        }
+    func requestClosed(_ handle: RequestHandle) {
+        guard transport.connection(of: handle).map(contains) == true else { return }
+        core.step(.peerRequestClosed(PeerRequestID(handle)))
     }
 
     package func contains(_ connection: ConnectionID) -> Bool {
@@ -101,7 +97,9 @@ package final class PeerConnections: LoopComponent {
     }
 
     /// The same holds for a peer that has fallen silent since its last connection closed.
-    private func forgetSilentPeers() {
+    /// The format level is raised only later in a turn, so this needs no deadline.
+    func forgetSilentPeers() {
+        guard nextReview <= now else { return }
         nextReview = .never
         for (index, peer) in zip(byLink.indices, memberList.peers) {
             guard let closedAt = byLink[index].closedAt else { continue }

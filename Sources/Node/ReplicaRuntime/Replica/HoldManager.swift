@@ -5,7 +5,7 @@ package import Primitives
 import Store
 
 /// Renews leases for as long as their clients stay connected (`?hold`), and releases them afterwards.
-package final class HoldManager: LoopComponent {
+package final class HoldManager: EnvironmentAccess {
     private static let retryDelay: Instant.TimeAmount = .milliseconds(250)
 
     package let environment: NodeEnvironment
@@ -18,7 +18,7 @@ package final class HoldManager: LoopComponent {
     /// The holds: leases that this node renews for as long as their clients stay connected.
     private var table = LeaseHolds()
     /// When the next lease must be renewed for a connected client.
-    private var deadline = Instant.never
+    private(set) var deadline = Instant.never
 
     init(services: RequestServices) {
         environment = services.environment
@@ -30,11 +30,7 @@ package final class HoldManager: LoopComponent {
         submitter = services.submitter
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.timers) { [self] in if deadline <= now { renewDue() } }
-        scheduler.onRequestClosed { [self] in if !table.isEmpty { remove($0) } }
-    }
+    func requestClosed(_ handle: RequestHandle) { if !table.isEmpty { remove(handle) } }
 
     package var isEmpty: Bool { table.isEmpty }
     var handles: [RequestHandle] { table.handles }
@@ -102,7 +98,8 @@ package final class HoldManager: LoopComponent {
 
     /// Renews the connected clients' leases that are due, and ends the streams of leases that may have
     /// expired.
-    private func renewDue() {
+    func renewDue() {
+        guard deadline <= now else { return }
         for handle in table.takeDue(at: now) {
             guard var hold = table[handle] else { continue }
             if hold.validUntil <= now {
@@ -171,7 +168,7 @@ package final class HoldManager: LoopComponent {
 
     private func write(_ line: [UInt8], to handle: RequestHandle) {
         // End the stream only if the client is connected but not reading. After a disconnect, the
-        // connection's close hook releases the lease.
+        // closing of the connection releases the lease.
         guard !transport.write(handle, line), transport.isStreaming(handle) else { return }
         end(handle, .overloaded, "the client is not reading the stream")
     }

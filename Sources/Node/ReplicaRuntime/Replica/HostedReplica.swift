@@ -20,7 +20,7 @@ protocol HostedReplicaDelegate {
 
 /// One replica and the requests that depend on its state: reads, writes, long polls, lease keep-alives,
 /// watches and streams. It owns no socket and no thread.
-package final class HostedReplica: LoopComponent {
+package final class HostedReplica: EnvironmentAccess {
     package let environment: NodeEnvironment
     let core: ReplicaCore
     private let waiters: Waiters
@@ -96,16 +96,13 @@ package final class HostedReplica: LoopComponent {
         longPolls.onRetry = { [unowned coordination] in coordination.retryOldest(at: $0) }
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in core.deadline }
-        scheduler.repeatsReplication = { [self] in core.node.replica.hasDeferredApply }
-        scheduler.on(.replicate) { [self] in
-            if core.isLeader, !core.isQuiescent { clock.sampleCPUWait() }
-            if now < clock.busyUntil { core.node.postponeLinkCheck(until: clock.busyUntil) }
-            if core.deadline <= now { core.step(.timeout) }
-            explainer.recordTurnEnd()
-            core.node.endTurn(at: now, wall: logTime, into: &effects)
-        }
+    /// Lets the replica handle its timers, and collects the effects of this turn's input.
+    func replicate() {
+        if core.isLeader, !core.isQuiescent { clock.sampleCPUWait() }
+        if now < clock.busyUntil { core.node.postponeLinkCheck(until: clock.busyUntil) }
+        if core.deadline <= now { core.step(.timeout) }
+        explainer.recordTurnEnd()
+        core.node.endTurn(at: now, wall: logTime, into: &effects)
     }
 
     // MARK: Effects

@@ -13,7 +13,7 @@ import Workers
 /// Polls the peers at startup to learn whether the cluster is new, and whether this node's data directory is
 /// older than the peers remember. `VoteEligibility` decides whether the node may vote; this class performs
 /// the I/O.
-package final class VoteEligibilityCheck: LoopComponent {
+package final class VoteEligibilityCheck: EnvironmentAccess {
     /// The route at which a node that has just started polls its peers.
     package static let path = "/peer/standing"
     /// Asks for the end of the log, and carries the sender's history. Release 0.5.0 ignores it.
@@ -45,14 +45,10 @@ package final class VoteEligibilityCheck: LoopComponent {
         self.peerSender = peerSender
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in
-            core.eligibility.isSettled ? .never : core.eligibility.deadline(of: core.node)
-        }
-        scheduler.on(.timers) { [self] in if !core.eligibility.isSettled { advance() } }
-    }
+    var deadline: Instant { core.eligibility.isSettled ? .never : core.eligibility.deadline(of: core.node) }
 
-    private func advance() {
+    func advance() {
+        guard !core.eligibility.isSettled else { return }
         let queries: [(node: NodeID, number: UInt64)] = core.eligibility.dueQueries(at: now)
         let skipped: Set<NodeID> = queries.isEmpty ? [] : core.otherHosts
         for (peer, number) in queries {

@@ -4,7 +4,7 @@ import Primitives
 
 /// Delays the responses to writes whose effect takes longer than their entry: changes of the members, and
 /// deletions of namespaces. These are rare, and polling avoids adding a check to every write.
-final class DeferredResponses: LoopComponent {
+final class DeferredResponses: EnvironmentAccess {
     private struct Wait {
         let handle: RequestHandle
         let deadline: Instant
@@ -25,10 +25,9 @@ final class DeferredResponses: LoopComponent {
         self.services = services
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in nextCheck }
-        scheduler.on(.afterEffects) { [self] in if nextCheck <= now { check() } }
-    }
+    var deadline: Instant { nextCheck }
+
+    func checkIfDue() { if nextCheck <= now { check() } }
 
     var isEmpty: Bool { waiting.isEmpty }
 

@@ -11,7 +11,7 @@ import Store
 import WatchProtocol
 
 /// Serves reads and long polls. Large responses are rendered on another thread.
-final class ReadHandler: LoopComponent {
+final class ReadHandler: EnvironmentAccess {
     /// Equal for lists that have the same response in the same state.
     private struct Identity: Hashable {
         let plan: AnyHashable
@@ -57,10 +57,6 @@ final class ReadHandler: LoopComponent {
         self.streamer = streamer
         self.watches = watches
         serviceStates = ServiceStateCache(core: core)
-    }
-
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.deliver) { [self] in if !historicalReads.isEmpty { resumeHistoricalReads() } }
     }
 
     private func queueable(_ ticket: Ticket, _ plan: ReadPlan, on handle: RequestHandle) -> AnyQueueableCall {
@@ -324,8 +320,8 @@ final class ReadHandler: LoopComponent {
     }
 
     /// Responds to the reads that waited for the revision history to be complete.
-    private func resumeHistoricalReads() {
-        guard core.keyspace.isHistoryComplete else { return }
+    func resumeHistoricalReads() {
+        guard !historicalReads.isEmpty, core.keyspace.isHistoryComplete else { return }
         let reads = historicalReads
         historicalReads = []
         for (handle, plan, deadline) in reads where transport.isWaiting(handle) {

@@ -9,7 +9,7 @@ import Primitives
 import Store
 
 /// Proposes client writes, and responds when they are applied or rejected.
-package final class WriteHandler: LoopComponent {
+package final class WriteHandler: EnvironmentAccess {
     private static let duplicateDetail: String =
         "the response to an earlier attempt was lost between the nodes; the write was not applied again"
 
@@ -54,10 +54,7 @@ package final class WriteHandler: LoopComponent {
         replies = ReplyWaits(services: services)
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in hasReadyResponse ? .zero : .never }
-        scheduler.on(.deliver) { [self] in if !deferredResponses.isEmpty { sendDeferredResponses() } }
-    }
+    var deadline: Instant { hasReadyResponse ? .zero : .never }
 
     func finish(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) {
         if outcome.isDuplicate, plan.idempotencyKey == nil { return finishDuplicate(plan, id, on: handle) }
@@ -258,7 +255,8 @@ package final class WriteHandler: LoopComponent {
     /// Whether a deferred response can be sent now.
     private var hasReadyResponse: Bool { !deferredResponses.isEmpty && buffers.hasSpareMemory }
 
-    private func sendDeferredResponses() {
+    func sendDeferredResponses() {
+        guard !deferredResponses.isEmpty else { return }
         deferredResponses.removeAll { !transport.isWaiting($0.handle) }
         while hasReadyResponse {
             let next = deferredResponses.removeFirst()

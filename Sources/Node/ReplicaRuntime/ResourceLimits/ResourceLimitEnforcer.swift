@@ -15,7 +15,7 @@ import Workers
 
 /// Checks memory and disk ten times a second while the node is active. It tells the replica how many bytes of
 /// writes it may accept, and reports shortages to the peers.
-package final class ResourceLimitEnforcer: LoopComponent {
+package final class ResourceLimitEnforcer: EnvironmentAccess {
     /// While responses are short of memory, this part of their limit is worth a trim.
     private static let responseWasteDivisor: Int = 8
 
@@ -65,12 +65,9 @@ package final class ResourceLimitEnforcer: LoopComponent {
         usage = ResourceMonitor(budget: environment.memoryBudget)
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.on(.wake) { [self] in
-            if usage.nextCheck <= now && !isIdle || usage.earlyCheck <= now && hasSettledWrites || isDepleted
-            {
-                check()
-            }
+    func checkIfDue() {
+        if usage.nextCheck <= now && !isIdle || usage.earlyCheck <= now && hasSettledWrites || isDepleted {
+            check()
         }
     }
 

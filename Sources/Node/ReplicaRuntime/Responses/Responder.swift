@@ -13,7 +13,7 @@ package import Primitives
 import Store
 
 /// The one path by which responses reach clients. It counts, audits and traces each of them.
-package final class Responder: LoopComponent {
+package final class Responder: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -31,8 +31,8 @@ package final class Responder: LoopComponent {
     private let pathPrefix: String?
     /// The name of the shard, if the namespace has several.
     private let shard: String?
-    /// Runs the close hooks of all components.
-    private var onClosed: (RequestHandle) -> Void = { _ in }
+    /// Set by ``ReplicaTurn``, which knows the components that keep state for requests.
+    var onClosed: (RequestHandle) -> Void = { _ in }
 
     /// The components that record each response.
     struct Observers {
@@ -62,16 +62,12 @@ package final class Responder: LoopComponent {
         shard = environment.configuration.namespace.flatMap { Namespace.split($0).shard == nil ? nil : $0 }
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        onClosed = { [unowned scheduler] in scheduler.requestClosed($0) }
-    }
-
     func updateMemberNames() {
         api.update(members: memberList.members.map(\.name))
     }
 
     /// Makes every component drop its state for a request that was aborted, or whose client is gone.
-    func notifyClosed(_ handle: RequestHandle) { onClosed(handle) }
+    package func notifyClosed(_ handle: RequestHandle) { onClosed(handle) }
 
     /// Records that a request's response was sent or has started.
     func recordResponse(on handle: RequestHandle, _ response: borrowing Response) {

@@ -5,7 +5,7 @@ import Primitives
 import Reservations
 
 /// Sends large response bodies in chunks, and limits the memory that unsent responses use.
-package final class ResponseBuffers: LoopComponent {
+package final class ResponseBuffers: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let transport: any ClientTransport
     private let scheduler: CallScheduler
@@ -26,15 +26,12 @@ package final class ResponseBuffers: LoopComponent {
         self.transport = transport
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in hasReadyBody ? .zero : .never }
-        scheduler.on(.deliver) { [self] in sendNextParts() }
-        scheduler.onRequestClosed { [self] in
-            if bodies[$0] != nil {
-                remove($0)
-                updateAccount()
-            }
-        }
+    var deadline: Instant { hasReadyBody ? .zero : .never }
+
+    func requestClosed(_ handle: RequestHandle) {
+        guard bodies[handle] != nil else { return }
+        remove(handle)
+        updateAccount()
     }
 
     package var isEmpty: Bool { bodies.isEmpty }
@@ -78,7 +75,7 @@ package final class ResponseBuffers: LoopComponent {
     }
 
     /// Sends the next chunk of each large body whose client has read most of the previous one.
-    private func sendNextParts() {
+    func sendNextParts() {
         guard !bodies.isEmpty else { return }
         for handle in bodies.keys.sorted(by: { $0.slot < $1.slot }) where isReady(handle) {
             guard let ticket = tickets[handle], let body = bodies[handle] else { continue }

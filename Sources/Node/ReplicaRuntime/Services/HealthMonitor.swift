@@ -11,7 +11,7 @@ import Store
 ///
 /// A leader that is cut off or paused sees healthy instances fail. So it confirms its quorum before it
 /// proposes verdicts, and starts all periods again after any doubt. An ordinary leader change is none.
-package final class HealthMonitor: LoopComponent {
+package final class HealthMonitor: EnvironmentAccess {
     /// Timers fire in batches, at least this far apart.
     private static let resolution = Instant.TimeAmount.milliseconds(50)
     /// The longest time between turns while there are checks, and the gap that counts as a pause.
@@ -64,16 +64,15 @@ package final class HealthMonitor: LoopComponent {
         restart()
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in
-            core.node.hasCheckMessages() ? .zero : isActive ? min(deadline, nextPersist) : nextPersist
-        }
-        scheduler.on(.timers) { [self] in
-            if history.expiry <= now { history.clear() }
-            if core.node.hasCheckMessages() { receiveMessages() }
-            if isActive { takeTurn() }
-            if nextPersist <= now { persistCommit() }
-        }
+    var deadline: Instant {
+        core.node.hasCheckMessages() ? .zero : isActive ? min(nextWork, nextPersist) : nextPersist
+    }
+
+    func advance() {
+        if history.expiry <= now { history.clear() }
+        if core.node.hasCheckMessages() { receiveMessages() }
+        if isActive { takeTurn() }
+        if nextPersist <= now { persistCommit() }
     }
 
     /// The commit index normally reaches the disk only with the next entry. A node that restarts without a
@@ -127,7 +126,7 @@ package final class HealthMonitor: LoopComponent {
 
     private var hasCaughtUp: Bool { core.keyspace.appliedTerm == core.raft.term }
 
-    private var deadline: Instant {
+    private var nextWork: Instant {
         if case .loading = phase { return hasCaughtUp ? .zero : .never }
         let due = checks.hasVerdicts && !isCommitting || checks.hasUnreported ? .zero : checks.deadline
         return min(max(min(due, nextReport), nextTick), lastTurn + Self.maxSleep)

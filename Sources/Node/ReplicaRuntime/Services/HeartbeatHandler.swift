@@ -17,7 +17,7 @@ package enum HeartbeatResult {
 ///
 /// A batch goes to the leader together with a read index request, whose response shows that the leader is
 /// reachable and that this node's copy of the checks is current.
-package final class HeartbeatHandler: LoopComponent {
+package final class HeartbeatHandler: EnvironmentAccess {
     /// The minimum time between batches. A round trip for each heartbeat would cost more than the request.
     private static let batchInterval = Instant.TimeAmount.milliseconds(20)
 
@@ -42,10 +42,7 @@ package final class HeartbeatHandler: LoopComponent {
         (environment, self.core, self.permissions) = (core.environment, core, permissions)
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in isIdle ? .never : nextBatch }
-        scheduler.on(.timers) { [self] in if !isIdle, nextBatch <= now { sendBatch() } }
-    }
+    var deadline: Instant { isIdle ? .never : nextBatch }
 
     var isIdle: Bool { batch.isEmpty && repeats.isEmpty }
 
@@ -76,7 +73,8 @@ package final class HeartbeatHandler: LoopComponent {
         return action.repetition(in: keyspace)
     }
 
-    private func sendBatch() {
+    func sendBatch() {
+        guard !isIdle, nextBatch <= now else { return }
         let heartbeats = batch
         let term: Term? = core.raft.leader == nil ? nil : core.raft.term
         core.node.sendCheckHeartbeats(repeats + heartbeats.map(\.version), at: now, wall: logTime)

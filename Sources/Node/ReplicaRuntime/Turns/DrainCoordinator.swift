@@ -4,7 +4,7 @@ import NodeSettings
 package import Primitives
 
 /// Stops a replica gracefully: another one takes over, and the requests in flight finish.
-package final class DrainCoordinator: LoopComponent {
+package final class DrainCoordinator: EnvironmentAccess {
     /// How long a stopping leader tries to transfer leadership.
     package static let transferTimeout: Instant.TimeAmount = .seconds(2)
     /// When requests still in flight are failed. Supervisors often kill a process after ten seconds.
@@ -36,10 +36,7 @@ package final class DrainCoordinator: LoopComponent {
         self.downloads = downloads
     }
 
-    package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in began == nil ? .never : now + Self.checkInterval }
-        scheduler.on(.afterEffects) { [self] in advance() }
-    }
+    var deadline: Instant { began == nil ? .never : now + Self.checkInterval }
 
     package func begin() {
         began = now
@@ -49,7 +46,7 @@ package final class DrainCoordinator: LoopComponent {
 
     private var canTransferLeadership: Bool { core.isLeader && memberList.members.count > 1 }
 
-    private func advance() {
+    func advance() {
         guard let began else { return }
         guard environment.isDraining else {
             if !canTransferLeadership || now >= began + Self.transferTimeout {

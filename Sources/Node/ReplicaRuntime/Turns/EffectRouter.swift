@@ -5,7 +5,7 @@ import Replication
 import Workers
 
 /// Performs the I/O that the replica requests (its effects): disk writes and peer traffic.
-final class EffectRouter: LoopComponent {
+final class EffectRouter: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let metrics: NodeMetrics
@@ -41,11 +41,9 @@ final class EffectRouter: LoopComponent {
         self.resumer = resumer
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.effects) { [self] in
-            hostedReplica.performEffects(delegate: self)
-            if metrics.isTimingCommit { metrics.recordCommit(core.commitIndex, at: now) }
-        }
+    func performEffects() {
+        hostedReplica.performEffects(delegate: self)
+        if metrics.isTimingCommit { metrics.recordCommit(core.commitIndex, at: now) }
     }
 
     func perform(_ effect: NodeEffect) {

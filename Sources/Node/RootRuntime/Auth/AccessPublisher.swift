@@ -4,7 +4,7 @@ import ReplicaRuntime
 import Store
 
 /// The root replica's end of `SharedAccess`.
-final class AccessPublisher: LoopComponent {
+final class AccessPublisher: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .seconds(1)
     private static let maxTokensPerEntry: Int = 1_024
 
@@ -29,14 +29,7 @@ final class AccessPublisher: LoopComponent {
         hasChanged = false
     }
 
-    func register(with scheduler: TurnScheduler) {
-        // A login is published before its client learns of it.
-        scheduler.on(.beforeEffects) { [self] in publish() }
-        // The root replica never quiesces, so this needs no deadline.
-        scheduler.on(.timers) { [self] in if nextProposal <= now { propose() } }
-    }
-
-    private func publish() {
+    func publish() {
         let version: UInt64 = core.keyspace.access.version
         if version == publishedVersion,
             version == 0 || core.keyspace.access.tokens.isIdentical(to: publishedTokens)
@@ -51,7 +44,9 @@ final class AccessPublisher: LoopComponent {
         shared.root = core.keyspace.access
     }
 
-    private func propose() {
+    /// The root replica never quiesces, so this needs no deadline.
+    func propose() {
+        guard nextProposal <= now else { return }
         nextProposal = now + Self.interval
         guard core.leaderHint != nil else { return }
         // Nodes write their commit index only with the next entry. Without it, one that restarts while the

@@ -9,7 +9,7 @@ import ReplicaRuntime
 import Store
 
 /// Serves `/audit`: lists from the records in all members' memory, and streams from this node's.
-final class AuditEndpoint: LoopComponent {
+final class AuditEndpoint: EnvironmentAccess {
     /// A list that waits for the peers' pages.
     private struct Query {
         let handle: RequestHandle
@@ -44,11 +44,10 @@ final class AuditEndpoint: LoopComponent {
         start = services.core.wall
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in queries.isEmpty ? .never : queries[0].deadline }
-        scheduler.on(.wake) { [self] in
-            while !queries.isEmpty, queries[0].deadline <= now { finish(queries.removeFirst()) }
-        }
+    var deadline: Instant { queries.isEmpty ? .never : queries[0].deadline }
+
+    func expireQueries() {
+        while !queries.isEmpty, queries[0].deadline <= now { finish(queries.removeFirst()) }
     }
 
     func serve(_ plan: AuditPlan, on handle: RequestHandle) {

@@ -3,7 +3,7 @@ import Primitives
 import ReplicaRuntime
 
 /// Passes the audit records of all replicas to the audit streams and the audit file.
-final class AuditPublisher: LoopComponent {
+final class AuditPublisher: EnvironmentAccess {
     let environment: NodeEnvironment
     private let auditor: AuditRecorder
     private let streams: Streams
@@ -21,12 +21,9 @@ final class AuditPublisher: LoopComponent {
         auditFile = services.shared.auditFile
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.admission) { [self] in if gate.hasRejections { auditor.recordEarlyRejections() } }
-        scheduler.on(.idle) { [self] in publish() }
-    }
+    func recordRejections() { if gate.hasRejections { auditor.recordEarlyRejections() } }
 
-    private func publish() {
+    func publish() {
         auditTrail.flushBursts(at: wall)
         let position: UInt64 = auditTrail.lastPosition
         guard position != publishedPosition else { return }

@@ -11,7 +11,7 @@ import TLS
 /// admits clients. While a cluster moves to a secret, it only creates the user.
 ///
 /// Every node with such an option proposes this, because the leader may lack it. Repeating it is harmless.
-final class AuthBootstrapper: LoopComponent {
+final class AuthBootstrapper: EnvironmentAccess {
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
     private static let retryInterval: Instant.TimeAmount = .seconds(5)
     private static let recheckInterval: Instant.TimeAmount = .milliseconds(500)
@@ -35,15 +35,13 @@ final class AuthBootstrapper: LoopComponent {
         admission = services.admission
         submitter = services.submitter
         self.passwords = passwords
+        if configuration.rootPassword == nil, configuration.tls?.cluster == nil { nextCheck = .never }
     }
 
-    func register(with scheduler: TurnScheduler) {
-        guard configuration.rootPassword != nil || configuration.tls?.cluster != nil else { return }
-        scheduler.addDeadline { [self] in isSettled ? .never : nextCheck }
-        scheduler.on(.timers) { [self] in if nextCheck <= now { advance() } }
-    }
+    var deadline: Instant { isSettled ? .never : nextCheck }
 
-    private func advance() {
+    func advance() {
+        guard nextCheck <= now else { return }
         nextCheck = now + Self.pollInterval
         guard admission.knowsAuthState, !environment.isStopping else { return }
         let access: AccessSummary = admission.access

@@ -9,7 +9,7 @@ import ReplicaRuntime
 import Store
 
 /// Rejects large bodies from clients without valid credentials before they are buffered.
-final class LargeBodyScreen: LoopComponent {
+final class LargeBodyScreen: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let doctor: Doctor
@@ -26,12 +26,8 @@ final class LargeBodyScreen: LoopComponent {
         permissions = services.permissions
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.admission) { [self] in screen() }
-    }
-
     /// Checks the credentials of requests with large bodies before the rest is buffered.
-    private func screen() {
+    func screen() {
         for connection in http.takeLargeBodies() where unauthenticatedHead(on: connection) != nil {
             // Catch up with the leader before rejecting, because the token may have just been created through
             // another node.

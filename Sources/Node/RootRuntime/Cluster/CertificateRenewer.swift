@@ -9,7 +9,7 @@ import TLS
 
 /// On the leader, records the secret's CAs in the replicated state. On a host without the secret, starts a
 /// renewal when its certificate is due or those CAs have changed.
-final class CertificateRenewer: LoopComponent {
+final class CertificateRenewer: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .milliseconds(500)
     private static let pauses: ClosedRange<Instant.TimeAmount> =
         Instant.TimeAmount.seconds(1)...(.seconds(60))
@@ -39,13 +39,11 @@ final class CertificateRenewer: LoopComponent {
     }
 
     /// Needs no deadline, because gossip wakes every node that has peers, and the metrics sampler all others.
-    func register(with scheduler: TurnScheduler) {
+    func advance() {
+        guard nextCheck <= now, !environment.isStopping else { return }
+        nextCheck = now + Self.interval
         guard let cluster = configuration.tls?.cluster else { return }
-        scheduler.on(.timers) { [self] in
-            guard nextCheck <= now, !environment.isStopping else { return }
-            nextCheck = now + Self.interval
-            if let secret = cluster.secret { record(secret) } else { renew(cluster) }
-        }
+        if let secret = cluster.secret { record(secret) } else { renew(cluster) }
     }
 
     private func record(_ secret: ClusterSecret) {

@@ -28,7 +28,7 @@ package struct DiscoveryWatch {
 
 /// Describes the cluster to nodes with an empty data directory. If this node is itself empty and finds that
 /// it started under the wrong ID, the handler ends the event loop so that the node can restart.
-package final class DiscoveryHandler: LoopComponent {
+package final class DiscoveryHandler: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -47,10 +47,6 @@ package final class DiscoveryHandler: LoopComponent {
         gate = services.gate
         responder = services.responder
         permissions = services.permissions
-    }
-
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.afterEffects) { [self] in if search != nil { endSearchIfSettled() } }
     }
 
     package var hasFoundCluster: Bool { search?.hasFoundCluster == true }
@@ -121,7 +117,8 @@ package final class DiscoveryHandler: LoopComponent {
     }
 
     /// Ends the search once the node has data, or a peer has recognised it as a member.
-    private func endSearchIfSettled() {
+    func endSearchIfSettled() {
+        guard search != nil else { return }
         guard !isBlank || core.eligibility.bootstrap?.isReplaced == true else { return }
         stopSearch()
         search = nil

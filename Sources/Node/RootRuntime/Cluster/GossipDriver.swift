@@ -7,7 +7,7 @@ import Primitives
 import ReplicaRuntime
 
 /// Runs the datagram timers, sends the datagrams, and logs what gossip has learned about the members.
-final class GossipDriver: LoopComponent {
+final class GossipDriver: EnvironmentAccess {
     let environment: NodeEnvironment
     private let datagrams: DatagramTransport
     private let faultControl: FaultControl?
@@ -37,21 +37,18 @@ final class GossipDriver: LoopComponent {
             memberList.peers.map(\.id).filter { datagrams.membership.state(of: $0) ?? .alive > .suspect })
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in datagrams.latestDeadline }
-        scheduler.on(.wake) { [self] in
-            guard datagrams.deadline <= now else { return }
-            datagrams.wake(at: now)
-            mayHaveProbes = true
-        }
-        scheduler.on(.observe) { [self] in
-            // Flush now, because clock probes and their replies must not wait for the end of the event loop
-            // iteration.
-            if mayHaveProbes { flush() }
-            mayHaveProbes = false
-            publishChanges()
-        }
-        scheduler.on(.flush) { [self] in flush() }
+    var deadline: Instant { datagrams.latestDeadline }
+
+    func runTimers() {
+        guard datagrams.deadline <= now else { return }
+        datagrams.wake(at: now)
+        mayHaveProbes = true
+    }
+
+    /// Clock probes and their replies must not wait for the end of the turn.
+    func flushProbes() {
+        if mayHaveProbes { flush() }
+        mayHaveProbes = false
     }
 
     func receive() {
@@ -65,10 +62,10 @@ final class GossipDriver: LoopComponent {
         flush()
     }
 
-    private func flush() { datagrams.flush(at: now, faultControl) }
+    func flush() { datagrams.flush(at: now, faultControl) }
 
     /// Reports changes in gossip membership, in peer links, and in whether this node's clock is trusted.
-    private func publishChanges() {
+    func publishChanges() {
         if clocks.wallClock.hasChanges {
             for warning in clocks.wallClock.takeWarnings() { report(.warning(warning)) }
             for step in clocks.wallClock.takeTransitions(of: configuration.name) { transitions.record(step) }

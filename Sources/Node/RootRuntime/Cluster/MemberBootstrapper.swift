@@ -4,7 +4,7 @@ import ReplicaRuntime
 import Store
 
 /// Proposes the cluster's initial member list. A namespace takes its list from the catalogue instead.
-final class MemberBootstrapper: LoopComponent {
+final class MemberBootstrapper: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
@@ -17,17 +17,13 @@ final class MemberBootstrapper: LoopComponent {
         submitter = services.submitter
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in bootstrapDeadline }
-        scheduler.on(.timers) { [self] in if bootstrapDeadline <= now { bootstrapMembers() } }
-    }
-
     /// When this node, as leader, should propose the initial member list.
-    private var bootstrapDeadline: Instant {
+    var deadline: Instant {
         core.keyspace.memberList.version == 0 && core.isLeader && core.isServing ? nextBootstrap : .never
     }
 
-    private func bootstrapMembers() {
+    func bootstrapMembers() {
+        guard deadline <= now else { return }
         invariant(core.isLeader, "only the leader proposes the list")
         // Retry in a second if this fails.
         nextBootstrap = now + .seconds(1)

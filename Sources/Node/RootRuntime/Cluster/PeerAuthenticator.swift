@@ -26,7 +26,7 @@ struct PeerAuthenticationInputs: Equatable {
 }
 
 /// Keeps the keyring, the gate, the peer transport and the datagram policy in sync with the replicated state.
-final class PeerAuthenticator: LoopComponent {
+final class PeerAuthenticator: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let gate: ConnectionGate
@@ -49,10 +49,6 @@ final class PeerAuthenticator: LoopComponent {
         startedWithState = core.raft.lastIndex > .zero || !OlderPeers.includes(formatLevels.persistedLevel)
         // Requests may arrive before the first update.
         if core.keyspace.access.isEnabled { gate.setAuthentication(enabled: true) }
-    }
-
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.afterEffects) { [self] in update() }
     }
 
     func update() {

@@ -10,7 +10,7 @@ import Synchronization
 
 /// Lets a node without a leader ask those in `--join` whether it has expired, and for a newer peer secret.
 /// All the members that it knows may have been replaced in its absence.
-package final class ReadmissionRequester: LoopComponent {
+package final class ReadmissionRequester: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .seconds(2)
     /// The known voters get their chance first.
     private static let maxLeaderSilence: Instant.TimeAmount = .seconds(10)
@@ -43,11 +43,8 @@ package final class ReadmissionRequester: LoopComponent {
     }
 
     /// Needs no deadline, because gossip wakes every node that has peers.
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.timers) { [self] in if nextCheck <= now { advance() } }
-    }
-
-    private func advance() {
+    func advance() {
+        guard nextCheck <= now else { return }
         nextCheck = now + Self.interval
         if let attempt {
             guard let (status, body) = attempt.response.withLock({ $0 }) else { return }

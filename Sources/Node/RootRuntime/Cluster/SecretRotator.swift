@@ -8,7 +8,7 @@ import TLS
 
 /// Replaces the peer secret after a removal, and publishes the key with which this node can return if it
 /// misses a replacement.
-final class SecretRotator: LoopComponent {
+final class SecretRotator: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .seconds(1)
     /// Until its key is recorded, a node can return only at its member URL.
     private static let startupInterval: Instant.TimeAmount = .milliseconds(50)
@@ -32,11 +32,8 @@ final class SecretRotator: LoopComponent {
     }
 
     /// Needs no deadline, because gossip wakes every node that has peers, and the metrics sampler all others.
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.timers) { [self] in if nextCheck <= now { advance() } }
-    }
-
-    private func advance() {
+    func advance() {
+        guard nextCheck <= now else { return }
         nextCheck = now + Self.interval
         let isOverlapping: Bool = gate.keyring.advanceOverlap(to: now)
         configuration.tls?.cluster?.isRemoved = core.isRemoved

@@ -8,7 +8,7 @@ import Primitives
 import ReplicaRuntime
 
 /// Serves `/metrics/cluster`: queries all peers for their metrics histories, and adds this node's own.
-final class ClusterMetricsEndpoint: LoopComponent {
+final class ClusterMetricsEndpoint: EnvironmentAccess {
     /// The route at which a peer requests this node's history.
     static let peerPath: String = "/peer/metrics"
     /// The request numbers of these queries, below those of `ReplicaSurvey`.
@@ -24,7 +24,7 @@ final class ClusterMetricsEndpoint: LoopComponent {
     private var clients: [(handle: RequestHandle, traits: RequestTraits)] = []
     /// The names of the peers that have not responded yet, by request number.
     private var pending: [UInt64: String] = [:]
-    private var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
     private var result: ClusterMetrics = ClusterMetrics()
     private var expiry: Instant = .zero
 
@@ -35,12 +35,10 @@ final class ClusterMetricsEndpoint: LoopComponent {
         self.history = history
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.wake) { [self] in if deadline <= now { respondToClients() } }
-        scheduler.onRequestClosed { [self] handle in
-            if !clients.isEmpty { clients.removeAll { $0.handle == handle } }
-        }
+    func expireQuery() { if deadline <= now { respondToClients() } }
+
+    func requestClosed(_ handle: RequestHandle) {
+        if !clients.isEmpty { clients.removeAll { $0.handle == handle } }
     }
 
     func serve(_ traits: RequestTraits, on handle: RequestHandle) {

@@ -14,7 +14,7 @@ import Store
 import Text
 
 /// Gathers the measurements that `parley doctor` evaluates, and tracks how some of them change over time.
-package final class DiagnosticsCollector: LoopComponent {
+package final class DiagnosticsCollector: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let gate: ConnectionGate
@@ -55,14 +55,6 @@ package final class DiagnosticsCollector: LoopComponent {
         calls = services.shared.scheduler
         auditFile = services.shared.auditFile
         self.sources = sources
-    }
-
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.observe) { [self] in
-            // Sample after the datagram timers have run, so that gossip has already accounted for any pause
-            // of this process.
-            if doctor.nextSample <= now { sample() }
-        }
     }
 
     /// Identifies this node in the diagnostic findings that it reports.
@@ -244,7 +236,8 @@ package final class DiagnosticsCollector: LoopComponent {
     }
 
     /// Samples the conditions that only become visible over time.
-    private func sample() {
+    func sample() {
+        guard doctor.nextSample <= now else { return }
         for duration in account.ledger.syncs.take() {
             metrics.recordSync(duration)
             doctor.recordSync(duration, at: now)

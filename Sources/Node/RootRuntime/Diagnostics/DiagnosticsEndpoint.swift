@@ -14,7 +14,7 @@ import ReplicaRuntime
 import Store
 
 /// Serves `/doctor`: queries all peers for their findings, and adds this node's own.
-final class DiagnosticsEndpoint: LoopComponent {
+final class DiagnosticsEndpoint: EnvironmentAccess {
     /// The route at which a peer requests this node's findings.
     static let peerPath = "/peer/findings"
     /// Health queries to peers are numbered from this value, below the range of request numbers that
@@ -53,11 +53,11 @@ final class DiagnosticsEndpoint: LoopComponent {
         self.memoryBreakdown = memoryBreakdown
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in query?.deadline ?? .never }
-        scheduler.on(.wake) { [self] in if let deadline = query?.deadline, deadline <= now { finishQuery() } }
-        scheduler.onRequestClosed { [self] handle in query?.clients.removeAll { $0.handle == handle } }
-    }
+    var deadline: Instant { query?.deadline ?? .never }
+
+    func expireQuery() { if deadline <= now { finishQuery() } }
+
+    func requestClosed(_ handle: RequestHandle) { query?.clients.removeAll { $0.handle == handle } }
 
     /// Handles a `/doctor` request. Requests that arrive while the peers are being queried share that query's
     /// result.

@@ -6,7 +6,7 @@ import ReplicaRuntime
 import Store
 
 /// Keeps the issuers' replicated keys current. The leader fetches them periodically, and any node on demand.
-final class IssuerDiscovery: LoopComponent {
+final class IssuerDiscovery: EnvironmentAccess {
     private struct Status {
         let issuer: Issuer
         /// Whether the last fetch had to omit the issuer's features, because the cluster was being upgraded.
@@ -41,13 +41,6 @@ final class IssuerDiscovery: LoopComponent {
         self.requests = requests
     }
 
-    /// The loop wakes often enough without a deadline of this component.
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.idle) { [self] in
-            if nextReview <= now || reviewedVersion != core.keyspace.access.version { review() }
-        }
-    }
-
     var checks: [any DiagnosticCheck] {
         var failures: [String: String] = signOnFailures.mapValues { $0.reason }
         for (name, status) in statuses where status.failure != nil { failures[name] = status.failure }
@@ -73,7 +66,9 @@ final class IssuerDiscovery: LoopComponent {
         }
     }
 
-    private func review() {
+    /// The loop wakes often enough without a deadline of this component.
+    func review() {
+        guard nextReview <= now || reviewedVersion != core.keyspace.access.version else { return }
         nextReview = now + Self.reviewInterval
         reviewedVersion = core.keyspace.access.version
         let issuers: [String: Issuer] = core.keyspace.access.identities.issuers

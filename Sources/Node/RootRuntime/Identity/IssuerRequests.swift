@@ -6,7 +6,7 @@ import Store
 import Workers
 
 /// Runs the requests to issuers on threads of their own, which start with the first one.
-final class IssuerRequests: LoopComponent {
+final class IssuerRequests: EnvironmentAccess {
     /// No kind gets all threads, or all places in the queue.
     enum Kind: Equatable {
         case discovery
@@ -24,12 +24,11 @@ final class IssuerRequests: LoopComponent {
 
     init(environment: NodeEnvironment) { self.environment = environment }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in pending.isEmpty ? .never : now + Self.pollInterval }
-        scheduler.on(.timers) { [self] in
-            guard !pending.isEmpty else { return }
-            for request in exchange(&pending, with: []) where !request.finish() { pending.append(request) }
-        }
+    var deadline: Instant { pending.isEmpty ? .never : now + Self.pollInterval }
+
+    func poll() {
+        guard !pending.isEmpty else { return }
+        for request in exchange(&pending, with: []) where !request.finish() { pending.append(request) }
     }
 
     func run<Value: Sendable>(

@@ -2,7 +2,7 @@ import NodeServices
 import ReplicaRuntime
 
 /// Merges the clocks of the events that have arrived, and wakes their streams.
-final class EventNotifier: LoopComponent {
+final class EventNotifier: EnvironmentAccess {
     let environment: NodeEnvironment
     private let streams: Streams
     private let clocks: ClockService
@@ -15,10 +15,8 @@ final class EventNotifier: LoopComponent {
         datagrams = services.datagrams
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.afterEffects) { [self] in
-            for (origin, stamp) in datagrams.events.takeArrived() { clocks.observe(stamp, from: origin) }
-            if datagrams.events.takeHasNewEvents() { streams.wake(.events) }
-        }
+    func wakeReaders() {
+        for (origin, stamp) in datagrams.events.takeArrived() { clocks.observe(stamp, from: origin) }
+        if datagrams.events.takeHasNewEvents() { streams.wake(.events) }
     }
 }

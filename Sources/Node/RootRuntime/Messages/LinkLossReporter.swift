@@ -11,7 +11,7 @@ import Store
 ///
 /// A file records what depends on this process's memory, and the next process leaves the gaps for that. It
 /// needs no quorum, and no response waits for it.
-final class LinkLossReporter: LoopComponent {
+final class LinkLossReporter: EnvironmentAccess {
     /// What a restart would lose.
     private struct Risks: Equatable {
         var inboxes: Set<RowKey> = []
@@ -72,12 +72,11 @@ final class LinkLossReporter: LoopComponent {
         for id in inherited.lastEvents { datagrams.events.expectEvents(through: id, at: environment.now) }
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in min(nextReview, nextWrite) }
-        scheduler.on(.timers) { [self] in
-            if nextReview <= now { review() }
-            if nextWrite <= now { write() }
-        }
+    var deadline: Instant { min(nextReview, nextWrite) }
+
+    func advance() {
+        if nextReview <= now { review() }
+        if nextWrite <= now { write() }
     }
 
     func scheduleReview() { nextReview = min(nextReview, now + Self.linger) }

@@ -7,7 +7,7 @@ import Store
 
 /// Records in the replicated state which participants have messages in this node's memory. Other nodes then
 /// send their readers here, and the loss of that memory leaves a gap.
-final class LinkMessageReporter: LoopComponent {
+final class LinkMessageReporter: EnvironmentAccess {
     /// The record outlasts the messages, so that a steady flow causes no writes.
     private static let linger: Instant.TimeAmount = .seconds(2)
     private static let interval: Instant.TimeAmount = .seconds(1)
@@ -21,7 +21,7 @@ final class LinkMessageReporter: LoopComponent {
     private var watched: [RowKey: Instant] = [:]
     private var reporting: Set<RowKey> = []
     private var confirmed: Set<RowKey> = []
-    private var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
     private var hasScanned: Bool = false
 
     init(services: RequestServices) {
@@ -29,12 +29,9 @@ final class LinkMessageReporter: LoopComponent {
         (submitter, process) = (services.submitter, services.shared.processID)
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in deadline }
-        scheduler.on(.timers) { [self] in
-            if !exchange(&hasScanned, with: true) { stateReplaced() }
-            if deadline <= now { report() }
-        }
+    func advance() {
+        if !exchange(&hasScanned, with: true) { stateReplaced() }
+        if deadline <= now { report() }
     }
 
     func messageArrived(for name: String) {

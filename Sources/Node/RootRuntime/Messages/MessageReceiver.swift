@@ -10,7 +10,7 @@ import Replication
 import Store
 
 /// Puts incoming messages into the local inboxes, and sends receipts to their senders.
-final class MessageReceiver: LoopComponent, LinkInboxDelegate {
+final class MessageReceiver: EnvironmentAccess, LinkInboxDelegate {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     let inboxes: LinkInboxes
@@ -32,11 +32,9 @@ final class MessageReceiver: LoopComponent, LinkInboxDelegate {
         self.directory = directory
     }
 
-    func register(with scheduler: TurnScheduler) {
-        scheduler.on(.timers) { [self] in
-            if nextVoterCheck <= now { updateVoters() }
-            receiveFromLinks()
-        }
+    func advance() {
+        if nextVoterCheck <= now { updateVoters() }
+        receiveFromLinks()
     }
 
     /// A uniform broadcast waits for a majority of the voters.
