@@ -21,15 +21,14 @@ extension AsyncParley {
         let after: UInt64
         fileprivate let generation: UInt64
 
-        fileprivate init(_ item: Fields, topic: String, subscriber: String, after: UInt64, generation: UInt64)
-            throws
-        {
+        fileprivate init(
+            _ item: TopicPage.Item, topic: String, subscriber: String, after: UInt64, generation: UInt64
+        ) {
             (self.topic, self.subscriber) = (topic, subscriber)
             (self.after, self.generation) = (after, generation)
-            offset = try item.number("offset")
-            (isRequest, isGap) = (item.json["request"]?.bool == true, item.json["gap"]?.bool == true)
-            body = Value(bytes: isGap ? [] : try item.bytes("body"))
-            (time, traceparent) = (item.json.text("time"), item.json.text("traceparent"))
+            (offset, body) = (item.offset, Value(bytes: item.body))
+            (isRequest, isGap) = (item.isRequest, item.isGap)
+            (time, traceparent) = (item.time, item.traceparent)
         }
     }
 
@@ -67,11 +66,11 @@ extension AsyncParley {
                 }
                 let poll: ParleyRequest = ParleyRequest(
                     "GET", path + "/messages", query: query + [("limit", "1000")])
-                let page: Fields = try await sender.pollThroughOutage(poll).object()
-                let generation: UInt64 = try page.number("generation")
-                var after: UInt64 = try page.number("after")
-                let batch: [TopicMessage] = try page.objects("items").map { item in
-                    let message: TopicMessage = try TopicMessage(
+                let page: TopicPage = try await TopicPage(sender.pollThroughOutage(poll))
+                let generation: UInt64 = page.generation
+                var after: UInt64 = page.after
+                let batch: [TopicMessage] = try page.items.map { item in
+                    let message: TopicMessage = TopicMessage(
                         item, topic: topic, subscriber: subscriber, after: after, generation: generation)
                     // A gap is always the first item.
                     if message.isGap, !includeGaps { throw GapError(topic: topic, offset: message.offset) }
