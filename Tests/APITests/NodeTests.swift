@@ -338,6 +338,8 @@ import WatchProtocol
         #expect(gap.hasPrefix("event: gap\n") && gap.contains(#""gap":true"#) && !gap.contains("body"))
         let gone = api.inboxGone("a", to: .unknown, .lines, context: Fixture().context)
         #expect(String(decoding: gone, as: UTF8.self).contains("participant_not_found"))
+        let moved = api.inboxGone("a", to: .remote(node: "n2", url: ""), .lines, context: Fixture().context)
+        #expect(String(decoding: moved, as: UTF8.self) == #"{"bye":"redirected","home":"n2"}"# + "\n")
     }
 
     @Test func `a message takes an idempotency key from the query, header or body`() throws {

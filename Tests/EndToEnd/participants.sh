@@ -125,7 +125,13 @@ PARLEY_ENDPOINTS=$(url 1)
 "$PARLEY_BIN" participant register cli --ttl 1h --endpoints "$(url 3)" >/dev/null
 "$PARLEY_BIN" send cli hello --from shell >/dev/null
 taken() { "$PARLEY_BIN" inbox cli --wait 5s --take --json | jq -r '.items[].body'; }
-same "parley inbox" hello "$(taken)"
+for flag in --take --follow; do
+    check "parley inbox $flag fails if it cannot print" grep -q 'No space' <("$PARLEY_BIN" inbox cli $flag 2>&1 >/dev/full || true)
+done
+for channel in x y x; do "$PARLEY_BIN" send cli $channel --channel $channel >/dev/null; done
+same "parley inbox" "hello x y x" "$(taken | xargs)"
+same "has taken all channels" 0 "$("$PARLEY_BIN" inbox cli --json | jq .depth)"
+refused "a node is not removed like a participant" bad_request -X DELETE "$(url 1)/participants/n2"
 "$PARLEY_BIN" participant state cli '{"step":3}' >/dev/null
 same "parley participant state" 3 "$("$PARLEY_BIN" participant state cli --json | jq .state.step)"
 same "parley participant list" cli "$("$PARLEY_BIN" participant list --json | jq -r '.items[].participant' | grep cli)"

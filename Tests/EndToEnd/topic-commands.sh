@@ -115,6 +115,8 @@ check "apply creates topics" says '^5 to create' parley apply -f shop.yaml
 same "with their settings" "60000 1048576" "$(settings a --ns shop)"
 same "and finds their owner on each shard" "no changes" "$(parley apply -f shop.yaml)"
 many 20 "$(url 1)/ns/shop/topics/a" -d m
+sed s/60000/1000/ shop.yaml >brief.yaml
+check "a shorter retention needs a confirmation" fails 2 'messages of the topic a' parley apply -f brief.yaml </dev/null
 sed -i 's/1MiB/1KiB/; s/, b: {}//' shop.yaml
 check "a size that drops messages needs a confirmation" fails 2 'messages of the topic a' parley apply -f shop.yaml --prune </dev/null
 quietly parley apply -f shop.yaml --prune --yes

@@ -253,12 +253,14 @@ struct Planner {
                 Cascade(text: "expires messages that have waited longer", needsConfirmation: true)
             ]
         }
-        // A shorter retention_ms removes nothing at once, because it restarts the messages' ages.
-        if change.fields.contains("max_bytes"), state["messages"]?.integer ?? 0 > 1,
-            let put = ServerRules.operation(resource.id, resource.settings)?.action as? PutTopic,
-            state["bytes"]?.integer ?? 0 > put.maxBytes ?? .max
+        guard let put = ServerRules.operation(resource.id, resource.settings)?.action as? PutTopic,
+            let count = state["messages"]?.integer, count > 0
+        else { return }
+        if change.fields.contains("max_bytes"), count > 1, state["bytes"]?.integer ?? 0 > put.maxBytes ?? .max
         {
             cascades[change.id] = [Cascade(text: "drops the oldest messages", needsConfirmation: true)]
+        } else if Int64(state["retention_ms"]?.integer ?? 0) > put.milliseconds ?? .max {
+            cascades[change.id] = [Cascade(text: "expires the messages sooner", needsConfirmation: true)]
         }
     }
 

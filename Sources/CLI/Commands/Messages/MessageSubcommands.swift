@@ -1,6 +1,5 @@
 import ArgumentParser
 import CLISupport
-import Glibc
 import JSON
 import ParleyClient
 import Primitives
@@ -89,68 +88,5 @@ struct SentSubcommand: ParsableCommand {
 
     func run() throws {
         try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/messages", id)), connection)
-    }
-}
-
-struct InboxSubcommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "inbox",
-        abstract: "Show the messages in the inbox of a node or a participant.",
-        discussion: """
-              parley inbox n2 --wait 10s --take
-              parley inbox n2 --follow
-              parley inbox n2 --ack 01JDABCDEFGHJKMNPQRSTVWXYZ
-
-            Messages stay in the inbox until they are consumed (--take, --follow) or acknowledged (--ack, \
-            --upto).
-            """)
-    @Argument(help: "The node, or the participant.") var name: String
-    @Option(help: "Only messages of this channel.") var channel: String?
-    @Option(help: ArgumentHelp("The maximum number of messages. (default: 10)", valueName: "number")) var max:
-        Int?
-    @Option(help: ArgumentHelp("How long to wait for a message.", valueName: "duration")) var wait: String?
-    @Flag(help: "Remove the messages that are shown.") var take = false
-    @Flag(help: "Keep consuming new messages, printing each as a line of JSON.") var follow = false
-    @Option(help: ArgumentHelp("Acknowledge this message.", valueName: "id")) var ack: String?
-    @Option(help: ArgumentHelp("Acknowledge it and all before it on its channel.", valueName: "id")) var upto:
-        String?
-    @OptionGroup var output: TableOptions
-    @OptionGroup(title: "Connection") var connection: ClientOptions
-
-    func validate() throws {
-        if let max, max < 1 { throw ValidationError("--max \(max): it must be at least 1") }
-        guard ack == nil || upto == nil else { throw ValidationError("--ack and --upto exclude each other") }
-        guard ack ?? upto == nil || (max == nil && wait == nil && !take && !follow) else {
-            throw ValidationError("--ack and --upto can only be combined with --channel")
-        }
-    }
-
-    func run() throws {
-        let path = ParleyRequest.path("/inbox", name)
-        if ack != nil || upto != nil {
-            var query: [(name: String, value: String?)] = ack.map { [("id", $0)] } ?? [("upto", upto)]
-            if let channel { query.append(("channel", channel)) }
-            return try sendAndPrint(ParleyRequest("POST", path + "/ack", query: query), connection)
-        }
-        var request = ParleyRequest("GET", path)
-        for (name, value) in [("channel", channel), ("max", max.map { "\($0)" }), ("wait", wait)] {
-            if let value { request.query.append((name, value)) }
-        }
-        if take || follow { request.query.append(("ack", "auto")) }
-        guard follow else {
-            try list(
-                request, as: .inbox, output, connection, maxItems: (max ?? 10, "--max"),
-                waiting: .seconds(600))
-            return
-        }
-        var poller = try LongPoller(
-            connection, wait: wait.flatMap { DurationArgument(argument: $0) }?.span ?? LongPoller.wait)
-        if wait == nil { request.query.append(("wait", LongPoller.waitParameter)) }
-        while true {
-            let body = try poller.poll(request).body
-            for item in (try? JSONValue(parsing: body))?["items"]?.elements ?? [] {
-                Terminal.write(item.serialized(pretty: false) + [10])
-            }
-        }
     }
 }

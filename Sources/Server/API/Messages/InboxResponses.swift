@@ -134,7 +134,9 @@ extension HTTPAPI {
         guard case .remote(let node, _) = location else {
             return line(Self.participantNotFound(name), format, context: context)
         }
-        let detail: String = "\(node) has messages for '\(readable(name.utf8))': open the stream again"
-        return line(Problem(.participantNotFound, detail), format, context: context)
+        return watchLine("bye", format) { json in
+            json.field("bye", "redirected")
+            json.field("home", node)
+        }
     }
 }

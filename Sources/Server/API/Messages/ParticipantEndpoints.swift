@@ -47,6 +47,10 @@ extension RouteEntry {
             Parameter.routing
         ) { api, request throws(Problem) in
             let action: RemoveParticipant = RemoveParticipant(name: try api.participantName(request))
+            guard !api.settings.memberNames.contains(action.name) else {
+                throw Problem(
+                    .badRequest, "'\(action.name)' is a node, whose inbox ends only with its membership")
+            }
             return try api.write(.operation(.act(action)), .participant, request)
         }
         .errors(.participantNotFound),

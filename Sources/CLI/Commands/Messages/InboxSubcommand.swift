@@ -1,0 +1,86 @@
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+import Primitives
+
+struct InboxSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "inbox",
+        abstract: "Show the messages in the inbox of a node or a participant.",
+        discussion: """
+              parley inbox n2 --wait 10s --take
+              parley inbox n2 --follow
+              parley inbox n2 --ack 01JDABCDEFGHJKMNPQRSTVWXYZ
+
+            Messages stay in the inbox until they are consumed (--take, --follow) or acknowledged (--ack, \
+            --upto). A message is consumed once it is written to standard output, so two commands that \
+            read one inbox at the same time can both print it.
+            """)
+    @Argument(help: "The node, or the participant.") var name: String
+    @Option(help: "Only messages of this channel.") var channel: String?
+    @Option(help: ArgumentHelp("The most messages in one read. (default: 10)", valueName: "number")) var max:
+        Int?
+    @Option(help: ArgumentHelp("How long to wait for a message.", valueName: "duration")) var wait: String?
+    @Flag(help: "Remove the messages that are shown.") var take = false
+    @Flag(help: "Keep consuming new messages, printing each as a line of JSON.") var follow = false
+    @Option(help: ArgumentHelp("Acknowledge this message.", valueName: "id")) var ack: String?
+    @Option(help: ArgumentHelp("Acknowledge it and all before it on its channel.", valueName: "id")) var upto:
+        String?
+    @OptionGroup var output: TableOptions
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func validate() throws {
+        if let max, max < 1 { throw ValidationError("--max \(max): it must be at least 1") }
+        guard ack == nil || upto == nil else { throw ValidationError("--ack and --upto exclude each other") }
+        guard ack ?? upto == nil || (max == nil && wait == nil && !take && !follow) else {
+            throw ValidationError("--ack and --upto can only be combined with --channel")
+        }
+    }
+
+    func run() throws {
+        let path = ParleyRequest.path("/inbox", name)
+        if ack != nil || upto != nil {
+            var query: [(name: String, value: String?)] = ack.map { [("id", $0)] } ?? [("upto", upto)]
+            if let channel { query.append(("channel", channel)) }
+            return try sendAndPrint(ParleyRequest("POST", path + "/ack", query: query), connection)
+        }
+        var request = ParleyRequest("GET", path)
+        for (name, value) in [("channel", channel), ("max", max.map { "\($0)" }), ("wait", wait)] {
+            if let value { request.query.append((name, value)) }
+        }
+        guard follow else {
+            let listing: Listing = try list(
+                request, as: .inbox, output, connection, maxItems: (max ?? 10, "--max"),
+                waiting: .seconds(600))
+            var client: ClusterClient<CurlTransport> = try connection.client()
+            for request in acknowledgements(of: take ? listing.items : []) {
+                _ = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+            }
+            return
+        }
+        var poller = try LongPoller(
+            connection, wait: wait.flatMap { DurationArgument(argument: $0) }?.span ?? LongPoller.wait)
+        if wait == nil { request.query.append(("wait", LongPoller.waitParameter)) }
+        while true {
+            let items: [JSONValue] = try JSONValue(parsing: poller.poll(request).body).items("items") ?? []
+            Terminal.write(items.flatMap { $0.serialized(pretty: false) + [10] })
+            for request in acknowledgements(of: items) { _ = try poller.poll(request) }
+        }
+    }
+
+    /// Returns the requests that remove these items: one for each channel, gap and repeated copy.
+    private func acknowledgements(of items: [JSONValue]) -> [ParleyRequest] {
+        var channels: Set<[UInt8]> = []
+        return items.reversed().compactMap { item -> ParleyRequest? in
+            let isSingle: Bool = item["gap"] != nil || item["duplicate"] != nil
+            guard isSingle || channels.insert(item.bytes("channel") ?? []).inserted else { return nil }
+            var request: ParleyRequest = ParleyRequest(
+                "POST", ParleyRequest.path("/inbox", name, "/ack"),
+                query: [(isSingle ? "id" : "upto", item.text("id"))])
+            if let channel { request.query.append(("channel", channel)) }
+            request.isIdempotent = true
+            return request
+        }.reversed()
+    }
+}
