@@ -89,6 +89,16 @@ await_ready 1 2 3
 has_lost_event() { call 2 "/events?after=$position" | json_holds 'any(.items[]; .gap and .origin == "n3")'; }
 check "an event that all nodes have lost leaves a gap" within 30 has_lost_event
 
+causally() { # causally BODY: broadcasts it, and lets each node's reader take it and nothing else
+    call 1 '/broadcast?abstraction=causal' -d "$1" >/dev/null
+    for i in $NODES; do shows "$i" "n$i?wait=4s&ack=auto" "$1" || return; done
+}
+check "a causal broadcast arrives" causally first
+sleep 1
+restart TERM 3
+check "and the next one follows it without a gap, also at a restarted node" causally second
+sleep 1
+
 register 2 whole
 over_link 1 whole arrived '&wait=ack'
 restart TERM 1

@@ -80,7 +80,20 @@ import Testing
         if isKept { try node.receive("1-0-1") }
         node.wait(seconds: 6)
         #expect(node.read(&cursor) == [isKept ? "1-0-1" : "gap"])
-        #expect(node.gossip.records.map(\.seen.ranges) == [[1...1]])
+    }
+
+    @Test mutating func `an abandoned event is announced to peers, and accepted if one has it`() throws {
+        var peer: Node = Node()
+        _ = peer.read(&cursor)
+        node.gossip.expectEvents(through: try #require(EventID("1-0-1")), at: .zero)
+        node.wait(seconds: 6)
+        var effects: [EventGossip.Effect] = []
+        node.gossip.sendDigest(to: NodeID(2), wantsReply: false, into: &effects)
+        for case .send(_, let payload) in effects { peer.receive(try EventMessage(payload[...])) }
+        peer.wait(seconds: 6)
+        #expect(peer.read(&cursor) == ["gap"])
+        try node.receive("1-0-1")
+        #expect(node.list() == ["1-0-1"])
     }
 
     @Test mutating func `an eviction is a gap only for the readers that lose an event`() throws {

@@ -211,6 +211,45 @@ import Testing
         #expect(effects.count == 2 && effects.first == .missed(3))
     }
 
+    @Test func `a causal message does not wait for what an earlier process has delivered`() {
+        var (old, new) = (
+            Broadcast(localID: NodeID(1), process: 9, peers: [NodeID(2)]),
+            Broadcast(localID: NodeID(1), process: 10, peers: [NodeID(2)])
+        )
+        var effects: [Broadcast.Effect] = []
+        old.receive(payload(.causal, 2, 1), from: NodeID(2), at: .zero, into: &effects)
+        new.causalPosition = old.causalPosition
+        for number in [1, 2] as [UInt64] {
+            new.receive(payload(.causal, 2, number), from: NodeID(2), at: .zero, into: &effects)
+        }
+        #expect(new.counters.delivered == 1 && new.counters.skipped == 0 && !new.hasUndelivered)
+    }
+
+    @Test func `a message that many have overtaken is delivered, or else reported`() {
+        func last(after numbers: some Sequence<UInt64>) -> Broadcast.Effect? {
+            var node = Broadcast(localID: NodeID(1), process: 9, peers: [NodeID(2)])
+            var effects: [Broadcast.Effect] = []
+            for number in Array(numbers) + [1] {
+                node.receive(payload(.reliable, 2, number), from: NodeID(2), at: .zero, into: &effects)
+            }
+            return effects.last
+        }
+        let id = BroadcastID(kind: .reliable, origin: NodeID(2), process: 5, number: 1)
+        #expect(last(after: 2...3_000) == .deliver(BroadcastMessage(id: id, bytes: [1])))
+        #expect(last(after: stride(from: 2, to: 3_000, by: 2)) == .missed(1))
+    }
+
+    @Test(arguments: [(restarts: 1, seconds: 3_600), (restarts: 2, seconds: 5)])
+    func `a uniform broadcast without a majority is given up`(restarts: Int, seconds: Int) throws {
+        var node = Broadcast(localID: NodeID(1), process: 9, peers: [NodeID(2), NodeID(3)])
+        var effects: [Broadcast.Effect] = []
+        _ = try node.broadcast([1], .uniform, at: .zero, into: &effects)
+        for peer in node.peers.prefix(restarts) { node.recordRestart(of: peer, at: .zero) }
+        #expect(node.deadline == .zero + .seconds(seconds))
+        node.wake(at: node.deadline, into: &effects)
+        #expect(effects.last == .missed(1) && node.load.pending == 0 && node.deadline == .never)
+    }
+
     @Test func `a uniform broadcast waits only for a majority of the voters`() throws {
         var node = Broadcast(localID: NodeID(1), process: 9, peers: (2...6).map { NodeID($0) })
         node.voters = Set((1...3).map { NodeID($0) })

@@ -82,6 +82,17 @@ import Testing
         return effects
     }
 
+    @Test func `a FIFO message that the peer holds back is neither acknowledged nor sent again`() throws {
+        var (a, _) = try pair()
+        let numbers = try (0..<2).map { _ in try send(&a, .fifo, at: Self.start) }
+        _ = flush(&a, at: Self.start)
+        #expect(receive(&a, payload(9, 5, next: 2, bitmap: [2])).isEmpty)
+        #expect(flush(&a, at: Self.start + .seconds(3)).contains(.retransmitted(numbers[0], attempts: 2)))
+        #expect(a.counters[.fifo].retransmitted == 1)
+        #expect(receive(&a, payload(9, 5, next: 4)) == numbers.map { .acknowledged($0) })
+        #expect(a.load == (0, 0) && a.inFlightBytes == 0)
+    }
+
     @Test func `a malformed payload is counted and changes no state`() throws {
         var (a, _) = try pair()
         let before = a.deadline

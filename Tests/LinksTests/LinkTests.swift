@@ -125,8 +125,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
                 if isOver { #expect(reported.count == 1, "nobody was told of \(label)") }
                 if case .expired(_, wasSent: false)? = reported.first { #expect(got[label] == nil) }
                 guard isOver, case .acknowledged? = reported.first else { continue }
-                // A FIFO message may still have been buffered when the receiving process ended.
-                if label % 2 == 0 { #expect(got[label] == 1, "\(label) was acknowledged and not delivered") }
+                #expect(got[label] == 1, "\(label) was acknowledged and not delivered")
             }
         }
         let perProcess = Dictionary(

@@ -47,6 +47,14 @@ import Testing
         #expect(outbox.losses == [.inbox("n3")] && states(1) == [.expired, .expired])
     }
 
+    @Test func `a receipt stops a stubborn message whose record was evicted`() {
+        send(1, .stubborn, parts: [1])
+        for number in 0..<UInt64(Outbox.maxRecords) { send(number + 2, .unreliable, parts: []) }
+        #expect(states(1) == nil)
+        #expect(outbox.recordReceipt(id(1), .removing, in: "n2", of: peers[0], at: wall) == [1])
+        #expect(Array(outbox.awaitedInboxes) == [.inbox("n3")] && outbox.inFlightCount == 1)
+    }
+
     @Test func `a message is delivered to each recipient once all its fragments are acknowledged`() {
         send(1)
         #expect(states(1) == [.sent, .sent])

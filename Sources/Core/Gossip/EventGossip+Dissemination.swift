@@ -109,16 +109,20 @@ extension EventGossip {
         var digest = EventDigest(wantsReply: wantsReply, first: cursor, last: .last, streams: [])
         // The header is a kind, a Boolean, and four varints of at most ten bytes each.
         var size = 42
-        for record in records where record.stream >= cursor && !record.seen.ranges.isEmpty {
-            let (stream, counters): (EventStream, SeenCounters) = (record.stream, record.seen)
+        for record in records where record.stream >= cursor && record.highest > 0 {
+            var sets: [SeenCounters] = [record.seen]
+            if !record.seen.contains(record.highest) {
+                sets.append(SeenCounters())
+                sets[1].formUnion(record.highest...record.highest)
+            }
             var writer = ByteWriter(capacity: 32)
-            counters.encode(into: &writer)
-            size += 20 + writer.count
+            for counters in sets { counters.encode(into: &writer) }
+            size += 20 * sets.count + writer.count
             guard size <= MembershipOptions.maxPayloadBytes else {
                 digest.last = digest.streams.last?.stream ?? cursor
                 break
             }
-            digest.streams.append((stream, counters))
+            digest.streams += sets.map { (record.stream, $0) }
         }
         cursor = digest.last == .last ? .first : EventStream(after: digest.last)
         send(.digest(digest), to: peer, into: &effects)

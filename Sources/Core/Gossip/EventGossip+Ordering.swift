@@ -90,8 +90,6 @@ extension EventGossip {
                 lastPosition += 1
                 records[index].abandoned.formUnion(lost.lowerBound...end)
                 records[index].lastLossPosition = lastPosition
-                // Peers learn from the digest that these events existed, and await them in their turn.
-                if records[index].stream.origin == localID { _ = records[index].seen.formUnion(end...end) }
                 settle(index, through: end)
             }
         }

@@ -144,6 +144,12 @@ public struct EventGossip: Sendable {
         forgetOldStream(at: now)
         push(at: now, into: &effects)
         sendReceipts(at: now, into: &effects)
+        // Readers that start now should not take the losses of earlier processes for their own.
+        if options.compareEvery > 0, rounds == 1 {
+            for peer in peers.prefix(options.fanout) {
+                sendDigest(to: peer, wantsReply: true, into: &effects)
+            }
+        }
         if options.compareEvery > 0, rounds % UInt64(options.compareEvery) == 0, !peers.isEmpty {
             let peer = peers[Int(random.next(below: UInt64(peers.count)))]
             counters.comparisons += 1

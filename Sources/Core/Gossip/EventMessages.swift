@@ -21,7 +21,7 @@ struct EventFragment: Equatable, Sendable {
 
 /// An anti-entropy summary of the events that a node has seen in the streams `first...last`; a stream is the
 /// events of one publishing process. If a stream in that range is not listed, the node has seen none of its
-/// events.
+/// events. A second entry for a stream names its last event, which the node knows of but has not seen.
 struct EventDigest: Equatable, Sendable {
     var wantsReply: Bool
     var first, last: EventStream

@@ -24,8 +24,15 @@ public struct Broadcast: Sendable {
     private struct Pending {
         var bytes: [UInt8]
         var holders: Set<NodeID>
+        /// When it is given up unless it has been delivered.
+        var expires: Instant
         var isDelivered = false
+        /// The peers that have restarted since, and have probably lost their copy.
+        var restarted: Set<NodeID> = []
     }
+
+    /// How long the copies that still go to a restarted peer have to complete a majority.
+    private static let restartGrace: Instant.TimeAmount = .seconds(5)
 
     /// This node's ID and process number.
     public let localID: NodeID, process: UInt64
@@ -43,6 +50,8 @@ public struct Broadcast: Sendable {
     /// The IDs of the messages in ``pending`` that were already delivered, oldest first. An ID that is no
     /// longer in ``pending`` is skipped.
     private var deliveredOrder = FIFO<BroadcastID>()
+    /// No undelivered uniform message expires earlier.
+    private var nextExpiry: Instant = .never
     private var causal: CausalDelivery
     private let addressOnly = AddressOnlyMarker()
 
@@ -61,7 +70,7 @@ public struct Broadcast: Sendable {
     }
 
     /// When ``wake(at:into:)`` must be called.
-    public var deadline: Instant { causal.deadline }
+    public var deadline: Instant { min(causal.deadline, nextExpiry) }
 
     /// The counters since startup.
     public var counters: BroadcastCounters {
@@ -103,8 +112,7 @@ public struct Broadcast: Sendable {
             causal.recordOwn(id)
             deliver(message, into: &effects)
         case .uniform:
-            pending[id] = Pending(bytes: bytes, holders: [localID])
-            checkQuorum(id, into: &effects)
+            awaitMajority(for: message, holders: [localID], at: now, into: &effects)
         }
         return id
     }
@@ -135,9 +143,51 @@ public struct Broadcast: Sendable {
         }
     }
 
-    /// Delivers the causal messages whose wait has timed out.
+    /// Delivers the causal messages whose wait has timed out, and gives up such uniform ones.
     public mutating func wake(at now: Instant, into effects: inout [Effect]) {
         advanceCausal(into: &effects) { $0.wake(at: now, into: &$1) }
+        guard nextExpiry <= now else { return }
+        let expired: [BroadcastID] = pending.filter { !$1.isDelivered && $1.expires <= now }.map(\.key)
+        for id in expired { pending[id] = nil }
+        localCounters.overflows += UInt64(expired.count)
+        if !expired.isEmpty { effects.append(.missed(UInt64(expired.count))) }
+        nextExpiry = pending.values.filter { !$0.isDelivered }.map(\.expires).min() ?? .never
+    }
+
+    /// Shortens the wait of the uniform messages whose majority depends on peers that have restarted.
+    ///
+    /// They are not sent again, because the peer's earlier process may have delivered them.
+    public mutating func recordRestart(of peer: NodeID, at now: Instant) {
+        for (id, var entry) in pending where !entry.isDelivered {
+            entry.restarted.insert(peer)
+            if !isMajority(entry.holders.union(Set(peers).subtracting(entry.restarted))) {
+                entry.expires = min(entry.expires, now + Self.restartGrace)
+                nextExpiry = min(nextExpiry, entry.expires)
+            }
+            pending[id] = entry
+        }
+    }
+
+    /// How far this node has delivered its peers' causal messages, in an opaque form.
+    ///
+    /// The next process sets it before it receives any. Otherwise it would wait for them, and report them as
+    /// missed.
+    public var causalPosition: [UInt8] {
+        get {
+            var writer: ByteWriter = ByteWriter()
+            for entry in causal.dependencies where peers.contains(entry.node) {
+                for number in [entry.node.rawValue, entry.process, entry.count] { writer.varint(number) }
+            }
+            return writer.take()
+        }
+        set {
+            var reader: ByteReader = ByteReader(newValue[...])
+            while let node = try? reader.varint(), let process = try? reader.varint(),
+                let count = try? reader.varint()
+            {
+                causal.resume(after: CausalEntry(node: NodeID(node), process: process, count: count))
+            }
+        }
     }
 
     // MARK: Helpers
@@ -168,8 +218,7 @@ public struct Broadcast: Sendable {
             // In uniform broadcast, a relayed copy serves as the acknowledgement. So relay the message to all
             // peers, including the one that sent it.
             relay(payload, except: [], into: &effects)
-            pending[id] = Pending(bytes: message.bytes, holders: [localID, peer])
-            checkQuorum(id, into: &effects)
+            awaitMajority(for: message, holders: [localID, peer], at: now, into: &effects)
         }
     }
 
@@ -198,6 +247,21 @@ public struct Broadcast: Sendable {
         effects.append(.deliver(BroadcastMessage(id: message.id, bytes: message.bytes)))
     }
 
+    private mutating func awaitMajority(
+        for message: CausalDelivery.Message, holders: Set<NodeID>, at now: Instant,
+        into effects: inout [Effect]
+    ) {
+        let expires: Instant = now + options.uniformTimeout
+        pending[message.id] = Pending(bytes: message.bytes, holders: holders, expires: expires)
+        nextExpiry = min(nextExpiry, expires)
+        checkQuorum(message.id, into: &effects)
+    }
+
+    private func isMajority(_ nodes: Set<NodeID>) -> Bool {
+        let deciders: Set<NodeID> = voters.isEmpty ? Set(peers + [localID]) : voters
+        return nodes.count(where: deciders.contains) * 2 > deciders.count
+    }
+
     /// Records that a peer has a uniform message.
     private mutating func confirm(_ id: BroadcastID, by peer: NodeID, into effects: inout [Effect]) {
         guard pending[id]?.holders.insert(peer).inserted == true else { return }
@@ -208,8 +272,7 @@ public struct Broadcast: Sendable {
     private mutating func checkQuorum(_ id: BroadcastID, into effects: inout [Effect]) {
         guard let entry = pending[id] else { return }
         let nodeCount = peers.count + 1
-        let deciders = voters.isEmpty ? Set(peers + [localID]) : voters
-        var hasMajority = entry.holders.count(where: deciders.contains) * 2 > deciders.count
+        var hasMajority = isMajority(entry.holders)
         if isPlanted(.uniformDoesNotWait) { hasMajority = true }
         if !entry.isDelivered, hasMajority {
             pending[id]?.isDelivered = true

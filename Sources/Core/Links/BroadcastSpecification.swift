@@ -64,7 +64,7 @@ public enum BroadcastCause: String, SpecifiedCause {
         case .late:
             """
             the message was skipped, because later messages timed out waiting for it or too many \
-            earlier messages are missing
+            earlier messages are missing, or because a uniform message has reached no majority in time
             """
         case .overflow: "too many uniform messages are already waiting to reach a majority"
         }

@@ -61,8 +61,9 @@ public struct BroadcastOptions: Sendable, Equatable {
     public var maxHeld = 1_024
     /// How long a causal message waits before its missing predecessors are skipped.
     public var causalTimeout = Instant.TimeAmount.seconds(5)
-    /// The maximum number of sequence numbers remembered per sender for messages that arrived while an
-    /// earlier message is still missing.
+    /// How long a uniform message waits for a majority.
+    public var uniformTimeout: Instant.TimeAmount = .seconds(3_600)
+    /// The maximum number of separate runs of sequence numbers that are remembered per sender.
     public var maxTrackedNumbers = 1_024
 
     /// Creates the default options.
@@ -82,8 +83,8 @@ public struct BroadcastCounters: Sendable, Equatable {
     public var late: UInt64 = 0
     /// Delivered uniform messages that were evicted before all nodes had them.
     public var evicted: UInt64 = 0
-    /// Uniform messages dropped because too many were waiting for a majority. This node will not deliver
-    /// them.
+    /// Uniform messages dropped because too many were waiting for a majority, or they reached none. This node
+    /// will not deliver them.
     public var overflows: UInt64 = 0
     /// Causal messages that this node will never deliver, because their successors timed out waiting for
     /// them.

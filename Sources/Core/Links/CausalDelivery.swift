@@ -57,6 +57,11 @@ struct CausalDelivery: Sendable {
         vector[id.origin] = CausalEntry(node: id.origin, process: id.process, count: id.number)
     }
 
+    /// Counts the messages that an earlier process of this node has delivered.
+    mutating func resume(after entry: CausalEntry) {
+        if vector[entry.node] == nil { vector[entry.node] = entry }
+    }
+
     /// Handles a message that has arrived for the first time.
     mutating func receive(_ message: Message, at now: Instant, into delivered: inout [Message]) {
         if isLate(message.id) {

@@ -92,10 +92,16 @@ extension Link {
         var sample: Instant.TimeAmount?
         var bytes = 0
         func number(_ number: UInt64, _ link: inout Link) {
-            guard let slot = link.close(number) else { return }
+            guard let slot = link.slots[link.slotIndex(of: number)] else { return }
+            if slot.message.guarantee == .fifo, number > header.next {
+                link.markHeld(number)
+            } else {
+                _ = link.close(number)
+                link.counters[slot.message.guarantee].acknowledged += 1
+                effects.append(.acknowledged(slot.message.number))
+            }
+            guard !slot.isHeld else { return }
             bytes += slot.message.bytes.count
-            link.counters[slot.message.guarantee].acknowledged += 1
-            effects.append(.acknowledged(slot.message.number))
             guard slot.attempts == 1 else { return }
             sample = now - slot.sent
             link.latestAcknowledged = max(link.latestAcknowledged, slot.sent)
@@ -111,10 +117,12 @@ extension Link {
                 if candidate >= base { number(candidate, &self) }
             }
         }
+        advanceBase()
+        // The peer still waits for a message that has expired.
+        if base > peerNext, floorAt == .never { floorAt = now }
         guard bytes > 0 else { return }
         if let sample { rtt.record(sample) }
         congestion.acknowledge(bytes, limit: options.maxInFlightBytes)
-        advanceBase()
         // A bit set in the selective-ack bitmap means that the peer received a later message while an earlier
         // one is missing, so check for losses.
         if header.bitmap.contains(where: { $0 != 0 }) { detectLosses(at: now) }

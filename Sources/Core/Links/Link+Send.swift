@@ -162,7 +162,7 @@ extension Link {
         var earliest = Instant.never
         let reordering = rtt.reorderingWindow
         for number in base..<next {
-            guard var slot = slots[slotIndex(of: number)], !slot.isLost else { continue }
+            guard var slot = slots[slotIndex(of: number)], !slot.isLost, !slot.isHeld else { continue }
             let isOvertaken = slot.sent + reordering < latestAcknowledged
             var seemsLost = slot.due <= now || isOvertaken
             if isPlanted(.linkNeverRepeats) { seemsLost = false }

@@ -27,7 +27,7 @@ public struct Link: Sendable {
         case deliver(LinkMessage)
         /// A perfect, FIFO or stubborn message was retransmitted. `attempts` includes the first transmission.
         case retransmitted(UInt64, attempts: Int)
-        /// The peer's process has received the message.
+        /// The peer's process has delivered the message.
         case acknowledged(UInt64)
         /// The message expired. If it was sent, the peer may or may not have it; otherwise the peer will
         /// never receive it.
@@ -55,6 +55,8 @@ public struct Link: Sendable {
         var attempts = 0
         /// Whether the message is retransmitted in the next flush.
         var isLost = false
+        /// Whether the peer has this FIFO message, but holds it back until its predecessors arrive.
+        var isHeld: Bool = false
     }
 
     struct Stubborn: Sendable {
@@ -200,10 +202,20 @@ public struct Link: Sendable {
         guard let slot = slots[slotIndex(of: number)] else { return nil }
         slots[slotIndex(of: number)] = nil
         inFlightCount -= 1
-        inFlightBytes -= slot.message.bytes.count
+        if !slot.isHeld { inFlightBytes -= slot.message.bytes.count }
         heldBytes -= slot.message.bytes.count
         if slot.isLost { lostCount -= 1 }
         return slot
+    }
+
+    /// Stops retransmitting a message that the peer holds back. It stays open, because a restart of either
+    /// process would still lose it.
+    mutating func markHeld(_ number: UInt64) {
+        guard var slot = slots[slotIndex(of: number)], !slot.isHeld else { return }
+        inFlightBytes -= slot.message.bytes.count
+        if slot.isLost { lostCount -= 1 }
+        (slot.isHeld, slot.isLost) = (true, false)
+        slots[slotIndex(of: number)] = slot
     }
 
     /// Advances ``base`` to the oldest in-flight message.

@@ -2,19 +2,29 @@
 
 internal import Primitives
 
-/// The sequence numbers seen from one process: all up to `floor`, plus individual ones above it.
+/// The sequence numbers seen from one process.
 struct SeenNumbers: Sendable {
-    private(set) var floor: UInt64 = 0
-    private var beyond: Set<UInt64> = []
+    /// Nothing is known about the numbers up to this one.
+    private var floor: UInt64 = 0
+    /// Sorted, and not adjacent.
+    private var ranges: [ClosedRange<UInt64>] = []
 
-    /// Records a sequence number, and returns false if it was already seen. If more than `limit` numbers are
-    /// stored above a gap, the missing numbers in the gap count as seen. A late message may then be dropped,
-    /// but none is accepted twice.
-    mutating func insert(_ number: UInt64, limit: Int) -> Bool {
-        guard number > floor, beyond.insert(number).inserted else { return false }
-        if beyond.count > limit, let minimum = beyond.min() { floor = minimum - 1 }
-        while beyond.remove(floor + 1) != nil { floor += 1 }
-        return true
+    /// Records a sequence number. Beyond `limit` ranges it forgets the lowest, whose numbers are then late.
+    mutating func insert(_ number: UInt64, limit: Int) -> SeenMessages.Verdict {
+        guard number > floor else { return .late }
+        var index: Int = ranges.lastIndex { $0.lowerBound <= number }.map { $0 + 1 } ?? 0
+        if index > 0, ranges[index - 1].contains(number) { return .duplicate }
+        var (lower, upper): (UInt64, UInt64) = (number, number)
+        if index < ranges.count, ranges[index].lowerBound - 1 == number {
+            upper = ranges.remove(at: index).upperBound
+        }
+        if index > 0, ranges[index - 1].upperBound == number - 1 {
+            index -= 1
+            lower = ranges.remove(at: index).lowerBound
+        }
+        ranges.insert(lower...upper, at: index)
+        if ranges.count > limit { floor = ranges.removeFirst().upperBound }
+        return .new
     }
 }
 
@@ -47,6 +57,6 @@ struct SeenMessages: Sendable {
                 index -= 1
             }
         }
-        return processes[index].numbers.insert(id.number, limit: limit) ? .new : .duplicate
+        return processes[index].numbers.insert(id.number, limit: limit)
     }
 }

@@ -111,6 +111,8 @@ import Wire
             sender: "n2", recipient: "n1", channel: "c", id: .init(high: 1, low: 1), body: [])
         for _ in 0..<2 { receiver.deliver(note, on: .stubborn) }
         #expect(try items().map(\.isDuplicate) == [false, true])
+        for _ in 0..<200 { receiver.deliver(note, on: .stubborn) }
+        #expect(receiver.inboxes["n1"].messages.count == 100)
     }
 
     @Test func `only messages for local inboxes are stored`() {

@@ -114,6 +114,8 @@ package final class LinkLayer {
 
     package func setVoters(_ voters: Set<NodeID>) { broadcast.voters = voters }
 
+    package func resumeCausalBroadcasts(at position: [UInt8]) { broadcast.causalPosition = position }
+
     /// When ``wake(at:)`` must be called next.
     var deadline: Instant {
         min(linkDeadline, Self.deadline(&broadcast))
@@ -273,6 +275,7 @@ package final class LinkLayer {
                 connected.append((peer, cause, incarnation))
                 // Discard incomplete messages from the peer's previous process.
                 reassemblers[peer] = nil
+                if cause == .restarted { broadcast.recordRestart(of: peer, at: now) }
             case .deliver: break
             }
         }

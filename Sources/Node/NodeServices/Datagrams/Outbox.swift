@@ -31,8 +31,9 @@ package final class Outbox {
     /// A fragment has an `inbox` until it is known to have arrived. That outlasts the record.
     private var inFlight: [FragmentID: (id: RequestID, place: Int, inbox: RowKey?)] = [:]
     private var awaitedFragments: [RowKey: Int] = [:]
-    /// The unacknowledged fragments of each message, by recipient. Fragments of stubborn messages (repeated
-    /// until stopped) stay listed.
+    /// The fragments of stubborn messages, which a receipt must stop even after their record is evicted.
+    private var repeated: [RequestID: [(fragment: FragmentID, inbox: RowKey)]] = [:]
+    /// The unacknowledged fragments of each message, by recipient.
     private var unacknowledged: [RequestID: [Int: [UInt64]]] = [:]
     /// The messages sent through the Raft log that are still in an inbox, by message number.
     private var logged: [UInt64: (id: RequestID, place: Int)] = [:]
@@ -90,6 +91,9 @@ package final class Outbox {
         if let inbox, !numbers.isEmpty {
             awaitedFragments[inbox, default: 0] += numbers.count
             onRisk(inbox)
+            if records[id]?.delivery == .stubborn {
+                repeated[id, default: []] += numbers.map { (FragmentID(peer: peer, number: $0), inbox) }
+            }
         }
         unacknowledged[id, default: [:]][index] = numbers
         records[id]?.recipients[index].attempts = 1
@@ -109,7 +113,7 @@ package final class Outbox {
     package func end(_ number: UInt64, _ outcome: LinkLayer.Outcome, to peer: NodeID, at wall: WallTime) {
         let fragment: FragmentID = FragmentID(peer: peer, number: number)
         let inbox: RowKey? = stopAwaiting(fragment)
-        guard let (id, index, _) = inFlight.removeValue(forKey: fragment) else { return }
+        guard let (id, index) = forget(fragment) else { return }
         if let inbox {
             // A receipt may have overtaken the link's acknowledgement.
             let state: MessageRecord.State = records[id]?.recipients[index].state ?? .sent
@@ -122,6 +126,13 @@ package final class Outbox {
         case .expired: transition(id, index, to: .expired, at: wall)
         case .lost: transition(id, index, to: .lost, at: wall)
         }
+    }
+
+    private func forget(_ fragment: FragmentID) -> (id: RequestID, place: Int)? {
+        guard let (id, index, _) = inFlight.removeValue(forKey: fragment) else { return nil }
+        repeated[id]?.removeAll { $0.fragment == fragment }
+        if repeated[id]?.isEmpty == true { repeated[id] = nil }
+        return (id, index)
     }
 
     /// Returns the inbox that has awaited the fragment, if one still did.
@@ -143,29 +154,26 @@ package final class Outbox {
     package func recordReceipt(
         _ id: RequestID, _ outcome: LinkInboxes.Outcome, in inbox: String, of peer: NodeID, at wall: WallTime
     ) -> [UInt64] {
-        guard let record = records[id],
-            let index = record.recipients.firstIndex(where: {
-                $0.node == peer && $0.inbox.hasSameBytes(as: inbox)
-            })
-        else { return [] }
-        switch outcome {
-        case .removing: transition(id, index, to: .acked, at: wall)
-        case .full: transition(id, index, to: .refused, at: wall)
-        case .absent: transition(id, index, to: .lost, at: wall)
-        case .arrived: break
+        let place: Int? = records[id]?.recipients.firstIndex {
+            $0.node == peer && $0.inbox.hasSameBytes(as: inbox)
         }
-        guard record.delivery == .stubborn, let numbers = unacknowledged[id]?[index] else { return [] }
-        for number in numbers {
-            if let inbox = stopAwaiting(FragmentID(peer: peer, number: number)), outcome == .absent {
-                addLoss(inbox)
+        if let place {
+            switch outcome {
+            case .removing: transition(id, place, to: .acked, at: wall)
+            case .full: transition(id, place, to: .refused, at: wall)
+            case .absent: transition(id, place, to: .lost, at: wall)
+            case .arrived: break
             }
         }
+        let fragments: [FragmentID] = repeated[id, default: []]
+            .filter { $0.fragment.peer == peer && $0.inbox == .inbox(inbox) }.map(\.fragment)
+        for fragment in fragments {
+            if let inbox = stopAwaiting(fragment), outcome == .absent { addLoss(inbox) }
+        }
         guard outcome != .arrived else { return [] }
-        unacknowledged[id]?[index] = nil
-        // Stop tracking these fragments now, because the link reports no outcome once their retransmission is
-        // stopped.
-        for number in numbers { inFlight[FragmentID(peer: peer, number: number)] = nil }
-        return numbers
+        // The link reports no outcome for a fragment that is stopped.
+        for fragment in fragments { _ = forget(fragment) }
+        return fragments.map(\.number)
     }
 
     // MARK: Logged messages

@@ -17,16 +17,19 @@ final class LinkLossReporter: EnvironmentAccess {
         var inboxes: Set<RowKey> = []
         /// The last event of each of the latest processes that have published.
         var lastEvents: [EventID] = []
+        var causalPosition: [UInt8] = []
 
         static func read(_ reader: inout ByteReader) throws -> Risks {
             var risks: Risks = Risks(inboxes: Set(try [String](reading: &reader).map(RowKey.inbox)))
             risks.lastEvents = try [String](reading: &reader).compactMap { EventID($0) }
+            risks.causalPosition = Array(try reader.sized())
             return risks
         }
 
         func encode(into writer: inout ByteWriter) {
             inboxes.compactMap(\.inboxName).sorted().encode(into: &writer)
             lastEvents.map(\.description).encode(into: &writer)
+            writer.sized(causalPosition)
         }
     }
 
@@ -70,6 +73,7 @@ final class LinkLossReporter: EnvironmentAccess {
         nextReview = inherited.inboxes.isEmpty ? .never : .zero
         outbox.losses.formUnion(inherited.inboxes)
         for id in inherited.lastEvents { datagrams.events.expectEvents(through: id, at: environment.now) }
+        datagrams.links.resumeCausalBroadcasts(at: inherited.causalPosition)
     }
 
     var deadline: Instant { min(nextReview, nextWrite) }
@@ -112,7 +116,8 @@ final class LinkLossReporter: EnvironmentAccess {
         return Risks(
             inboxes: reporting.union(outbox.losses).union(outbox.awaitedInboxes).union(
                 names.map(RowKey.inbox)),
-            lastEvents: events.suffix(Self.rememberedProcesses))
+            lastEvents: events.suffix(Self.rememberedProcesses),
+            causalPosition: datagrams.links.broadcast.causalPosition)
     }
 
     private func review() {

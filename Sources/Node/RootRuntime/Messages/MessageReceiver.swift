@@ -11,6 +11,9 @@ import Store
 
 /// Puts incoming messages into the local inboxes, and sends receipts to their senders.
 final class MessageReceiver: EnvironmentAccess, LinkInboxDelegate {
+    /// An inbox with this many messages takes no further copy of one that it has.
+    private static let maxDepthForCopies: Int = 100
+
     let environment: NodeEnvironment
     private let core: ReplicaCore
     let inboxes: LinkInboxes
@@ -72,7 +75,11 @@ final class MessageReceiver: EnvironmentAccess, LinkInboxDelegate {
         item.isDuplicate = mayRepeat && inboxes[name].messages.contains { $0.item.id == content.id }
         var message = LinkInbox.Message(item, after: core.keyspace.lastOffset)
         (message.origin, message.isBroadcast) = (origin, content.recipient.isEmpty)
-        return inboxes.put(message, into: name, wasAccepted: wasAccepted)
+        guard item.isDuplicate else { return inboxes.put(message, into: name, wasAccepted: wasAccepted) }
+        if inboxes[name].messages.count < Self.maxDepthForCopies {
+            _ = inboxes.put(message, into: name, wasAccepted: false)
+        }
+        return true
     }
 
     /// Adds an atomic broadcast of level 5 to this node's inbox.
