@@ -11,6 +11,13 @@ package enum Terminal {
     // Safe without a lock: the variable is set before any other thread starts.
     nonisolated(unsafe) package static var continuesOnBrokenPipe = false
 
+    /// Keeps a file or socket from taking the number of a closed standard stream. Using that stream still fails.
+    package static func reserveStandardStreams() {
+        for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
+            _ = open("/dev/null", descriptor == STDIN_FILENO ? O_WRONLY : O_RDONLY)
+        }
+    }
+
     /// Writes all of the text, as ``write(_:to:)-([UInt8],_)`` does.
     package static func write(_ text: String, to descriptor: Int32) {
         write((descriptor == STDERR_FILENO ? withoutSecretKeys(text) : text).rawBytes, to: descriptor)

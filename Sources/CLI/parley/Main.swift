@@ -51,6 +51,7 @@ struct Parley: ParsableCommand {
 @main
 enum Main {
     static func main() {
+        Terminal.reserveStandardStreams()
         // `serve` handles SIGHUP, which by default kills a process. Defer the signal now, because it could
         // arrive while the arguments are still being parsed.
         if CommandLine.arguments.dropFirst().first == "serve" { SignalSource.deferHangUp() }
