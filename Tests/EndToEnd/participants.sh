@@ -128,6 +128,7 @@ taken() { "$PARLEY_BIN" inbox cli --wait 5s --take --json | jq -r '.items[].body
 for flag in --take --follow; do
     check "parley inbox $flag fails if it cannot print" grep -q 'No space' <("$PARLEY_BIN" inbox cli $flag 2>&1 >/dev/full || true)
 done
+check "or if its output is closed" grep -q 'Bad file' <("$PARLEY_BIN" inbox cli --take 2>&1 >&- || true)
 for channel in x y x; do "$PARLEY_BIN" send cli $channel --channel $channel >/dev/null; done
 same "parley inbox" "hello x y x" "$(taken | xargs)"
 same "has taken all channels" 0 "$("$PARLEY_BIN" inbox cli --json | jq .depth)"

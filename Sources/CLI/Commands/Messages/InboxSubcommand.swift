@@ -54,7 +54,7 @@ struct InboxSubcommand: ParsableCommand {
                 request, as: .inbox, output, connection, maxItems: (max ?? 10, "--max"),
                 waiting: .seconds(600))
             var client: ClusterClient<CurlTransport> = try connection.client()
-            for request in acknowledgements(of: take ? listing.items : []) {
+            for request in listing.items.map(acknowledgement) where take {
                 _ = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
             }
             return
@@ -65,22 +65,17 @@ struct InboxSubcommand: ParsableCommand {
         while true {
             let items: [JSONValue] = try JSONValue(parsing: poller.poll(request).body).items("items") ?? []
             Terminal.write(items.flatMap { $0.serialized(pretty: false) + [10] })
-            for request in acknowledgements(of: items) { _ = try poller.poll(request) }
+            for item in items { _ = try poller.poll(acknowledgement(of: item)) }
         }
     }
 
-    /// Returns the requests that remove these items: one for each channel, gap and repeated copy.
-    private func acknowledgements(of items: [JSONValue]) -> [ParleyRequest] {
-        var channels: Set<[UInt8]> = []
-        return items.reversed().compactMap { item -> ParleyRequest? in
-            let isSingle: Bool = item["gap"] != nil || item["duplicate"] != nil
-            guard isSingle || channels.insert(item.bytes("channel") ?? []).inserted else { return nil }
-            var request: ParleyRequest = ParleyRequest(
-                "POST", ParleyRequest.path("/inbox", name, "/ack"),
-                query: [(isSingle ? "id" : "upto", item.text("id"))])
-            if let channel { request.query.append(("channel", channel)) }
-            request.isIdempotent = true
-            return request
-        }.reversed()
+    /// Removes exactly this item. `upto` could also cover messages that the read has not shown.
+    private func acknowledgement(of item: JSONValue) -> ParleyRequest {
+        var request: ParleyRequest = ParleyRequest(
+            "POST", ParleyRequest.path("/inbox", name, "/ack"), query: [("id", item.text("id"))])
+        // A gap stays for the readers of other channels.
+        if let channel, item["gap"] != nil { request.query.append(("channel", channel)) }
+        request.isIdempotent = true
+        return request
     }
 }
