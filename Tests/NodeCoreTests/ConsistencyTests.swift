@@ -9,7 +9,7 @@ import Wire
 
 /// Nodes whose disks, network and hashing take no time.
 private final class Cluster {
-    var nodes: [Node] = []
+    var nodes: [RaftNode] = []
     var now = Instant.zero
     var down: Set<Int> = []
     /// The results that each node has seen.
@@ -33,7 +33,7 @@ private final class Cluster {
         run(seconds: 4)
     }
 
-    func makeNode(_ id: NodeID) -> Node {
+    func makeNode(_ id: NodeID) -> RaftNode {
         let origin = SnapshotReference(position: .origin, configuration: configuration)
         let restored = Raft.Restored(hardState: HardState(), snapshot: origin, log: LogTerms())
         counter += 1
@@ -41,7 +41,7 @@ private final class Cluster {
             raft: Raft(options: Raft.Options(id: id), restored: restored, seed: counter, now: now),
             keyspace: Keyspace(level: level), configuration: configuration, tail: [], checkpoint: origin,
             now: now)
-        return Node(
+        return RaftNode(
             cluster: ClusterID(7), peers: configuration.members.filter { $0 != id }, replica: replica,
             incarnation: counter)
     }

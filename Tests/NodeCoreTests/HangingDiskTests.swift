@@ -11,7 +11,7 @@ import Wire
 private struct Trio {
     private static let members = (1...3).map { NodeID($0) }
     private(set) var now = Instant.zero
-    private var nodes: [Node] = []
+    private var nodes: [RaftNode] = []
     /// The index of the node whose disk hangs.
     var hanging: Int?
     private var waiting: [(place: Int, event: NodeEvent)] = []
@@ -25,7 +25,7 @@ private struct Trio {
                 restored: Raft.Restored(
                     hardState: HardState(), snapshot: origin, log: LogTerms(), configurations: []),
                 seed: localID.rawValue, now: .zero)
-            return Node(
+            return RaftNode(
                 cluster: ClusterID(7), peers: Self.members.filter { $0 != localID },
                 replica: Replica(
                     raft: raft, keyspace: Keyspace(), configuration: configuration, tail: [],
@@ -96,7 +96,7 @@ private struct Trio {
         trio.hanging = leader
         #expect(!trio.wait(.seconds(5)) { $0.leader != leader })
         trio.write()
-        #expect(!trio.wait(Node.diskStallThreshold) { $0.leader != leader })
+        #expect(!trio.wait(RaftNode.diskStallThreshold) { $0.leader != leader })
         #expect(trio.wait(.milliseconds(100)) { $0.leader != nil && $0.leader != leader })
     }
 

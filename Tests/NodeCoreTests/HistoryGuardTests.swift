@@ -45,7 +45,7 @@ import Wire
         return keyspace
     }
 
-    private static func node(_ keyspace: Keyspace, voters count: UInt64 = 3) -> Node {
+    private static func node(_ keyspace: Keyspace, voters count: UInt64 = 3) -> RaftNode {
         let members = Configuration(voters: (1...count).map { NodeID($0) })
         let position = LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm)
         let base = SnapshotReference(position: position, configuration: members)
@@ -54,7 +54,7 @@ import Wire
         let raft = Raft(options: Raft.Options(id: NodeID(1)), restored: restored, seed: 1, now: .zero)
         let replica = Replica(
             raft: raft, keyspace: keyspace, configuration: members, tail: [], checkpoint: base, now: .zero)
-        return Node(
+        return RaftNode(
             cluster: ClusterID(7), peers: Array(members.voters.dropFirst()), replica: replica, incarnation: 1)
     }
 

@@ -12,7 +12,7 @@ import Wire
     private static let leader = NodeID(2)
     private static let configuration = Configuration(voters: (1...3).map { NodeID($0) })
     private var now = Instant.zero
-    private var node: Node
+    private var node: RaftNode
     private var batch: UInt64 = 0
     /// The commands that the node has proposed.
     private var request: [[UInt8]] = []
@@ -22,7 +22,7 @@ import Wire
         var restored = Raft.Restored(hardState: HardState(), snapshot: origin, log: LogTerms())
         restored.abstains = true
         let raft = Raft(options: Raft.Options(id: NodeID(1)), restored: restored, seed: 1, now: .zero)
-        node = Node(
+        node = RaftNode(
             cluster: ClusterID(7), peers: [Self.leader, NodeID(3)],
             replica: Replica(
                 raft: raft, keyspace: Keyspace(), configuration: Self.configuration, tail: [],

@@ -102,7 +102,7 @@ import Testing
                 hardState: HardState(term: Term(1)), snapshot: reference,
                 log: LogTerms(after: reference.position), configurations: []),
             seed: 1, now: .zero)
-        var node = Node(
+        var node = RaftNode(
             cluster: ClusterID(7), peers: [NodeID(2), NodeID(3)],
             replica: Replica(
                 raft: raft, keyspace: keyspace, configuration: configuration, tail: [],

@@ -11,7 +11,7 @@ import Wire
     private static let voters = (1...3).map { NodeID($0) }
     private static let configuration = Configuration(voters: voters)
     private var now = Instant.zero
-    private var node: Node
+    private var node: RaftNode
     private var batch: UInt64 = 0
 
     init() {
@@ -21,7 +21,7 @@ import Wire
             restored: Raft.Restored(
                 hardState: HardState(), snapshot: first, log: LogTerms(), configurations: []),
             seed: 1, now: .zero)
-        node = Node(
+        node = RaftNode(
             cluster: ClusterID(7), peers: [NodeID(2), NodeID(3)],
             replica: Replica(
                 raft: raft, keyspace: Keyspace(), configuration: Self.configuration, tail: [],

@@ -13,13 +13,13 @@ import Wire
     private var node = Self.node(Keyspace())
 
     /// Node 1 of three, with this state.
-    static func node(_ keyspace: Keyspace, _ members: Configuration = founders) -> Node {
+    static func node(_ keyspace: Keyspace, _ members: Configuration = founders) -> RaftNode {
         let position = LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm)
         let base = SnapshotReference(position: position, configuration: members)
         let state = HardState(term: position.term, commit: position.index)
         let restored = Raft.Restored(hardState: state, snapshot: base, log: LogTerms(after: position))
         let raft = Raft(options: Raft.Options(id: NodeID(1)), restored: restored, seed: 1, now: .zero)
-        return Node(
+        return RaftNode(
             cluster: ClusterID(7), peers: [NodeID(2), NodeID(3)],
             replica: Replica(
                 raft: raft, keyspace: keyspace, configuration: members, tail: [], checkpoint: base, now: .zero

@@ -117,7 +117,8 @@ import WAL
         var restored = try restore(settings(4), disk: disk, seed: 1, now: .zero)
         let (status, newDisk) = (restored.voterState, restored.newDisk)
         let peers = Self.members.voters
-        var node = Node(cluster: ClusterID(7), peers: peers, replica: restored.takeReplica(), incarnation: 1)
+        var node = RaftNode(
+            cluster: ClusterID(7), peers: peers, replica: restored.takeReplica(), incarnation: 1)
         var entitlement = VoteEligibility(
             localID: NodeID(4), peers: peers, voterState: status, newDisk: newDisk, at: .zero)
         let wall = WallTime(milliseconds: 1)

@@ -33,7 +33,7 @@ struct HistoryGuard: Sendable {
     }
 }
 
-extension Node {
+extension RaftNode {
     /// Takes the node out of service while the rest of its cluster has data from a different bootstrap or
     /// restore.
     mutating func checkHistory(at now: Instant, wall: WallTime) {

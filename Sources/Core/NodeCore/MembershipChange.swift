@@ -118,7 +118,7 @@ extension Replica {
     }
 }
 
-extension Node {
+extension RaftNode {
     /// On the leader, takes the next step towards the agreed member list.
     mutating func changeMembers(_ now: Instant, _ wall: WallTime) {
         guard replica.raft.role == .leader else { return }

@@ -3,7 +3,7 @@ public import Primitives
 public import Replication
 public import Wire
 
-/// Identifies a peer request that awaits its response. The caller of ``Node`` assigns it.
+/// Identifies a peer request that awaits its response. The caller of ``RaftNode`` assigns it.
 public struct PeerRequestID: Hashable, Sendable {
     /// The numeric value.
     public let rawValue: UInt64
@@ -12,7 +12,7 @@ public struct PeerRequestID: Hashable, Sendable {
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// An input to a ``Node``.
+/// An input to a ``RaftNode``.
 public enum NodeEvent: Sendable {
     /// The node's deadline has passed.
     case timeout
@@ -45,7 +45,7 @@ public enum NodeEvent: Sendable {
     case hashed(DigestRound, UInt64?)
 }
 
-/// An action that a ``Node`` requests from its caller. Effects must be performed in order.
+/// An action that a ``RaftNode`` requests from its caller. Effects must be performed in order.
 public enum NodeEffect: Sendable {
     /// Pass this to the ``LogManager``.
     case log(LogCommand)

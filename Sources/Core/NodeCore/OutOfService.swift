@@ -52,7 +52,7 @@ public enum OutOfService: Sendable, Equatable {
     }
 }
 
-extension Node {
+extension RaftNode {
     /// Takes the node out of service until the process exits. If the node is already out of service, the
     /// earlier reason is kept, unless it is the transient `foreignHistory`.
     public mutating func takeOutOfService(_ reason: OutOfService, at now: Instant, wall: WallTime) {

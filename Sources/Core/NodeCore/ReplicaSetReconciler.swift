@@ -25,12 +25,13 @@ package struct ReplicaSetReconciler {
 
     package init() {}
 
-    package func deadline(for namespace: Namespace, _ node: inout Node, at now: Instant) -> Instant {
+    package func deadline(for namespace: Namespace, _ node: inout RaftNode, at now: Instant) -> Instant {
         nextStep(for: namespace, &node, at: now).map(deadline) ?? .never
     }
 
     /// Returns the step that is due, and records the attempt.
-    package mutating func takeStep(for namespace: Namespace, _ node: inout Node, at now: Instant) -> Step? {
+    package mutating func takeStep(for namespace: Namespace, _ node: inout RaftNode, at now: Instant) -> Step?
+    {
         guard let step = nextStep(for: namespace, &node, at: now), deadline(of: step) <= now else {
             return nil
         }
@@ -43,7 +44,7 @@ package struct ReplicaSetReconciler {
         lastAttempt.flatMap { $0.step == step ? $0.retryAt : nil } ?? .zero
     }
 
-    private func nextStep(for namespace: Namespace, _ node: inout Node, at now: Instant) -> Step? {
+    private func nextStep(for namespace: Namespace, _ node: inout RaftNode, at now: Instant) -> Step? {
         guard namespace.settledVersion < namespace.version, node.replica.isReady,
             node.replica.keyspace.historyID != nil, !namespace.restored.awaitsLocks
         else { return nil }
@@ -64,7 +65,7 @@ package struct ReplicaSetReconciler {
     }
 
     /// Returns the replica that should lead; nil if that is this one, or can't take over now.
-    private func transferTarget(in namespace: Namespace, _ node: inout Node, at now: Instant) -> NodeID? {
+    private func transferTarget(in namespace: Namespace, _ node: inout RaftNode, at now: Instant) -> NodeID? {
         guard transferVersion < namespace.version, !namespace.replicas.contains(where: \.isLeaving) else {
             return nil
         }

@@ -33,7 +33,7 @@ public struct VoteEligibility: Sendable {
     /// The voter state to write next.
     private var pendingState: VoterState?
     private var nextWriteAt = Instant.zero
-    /// The value of `Node.memberChanges` when the set of peers to query was last updated.
+    /// The value of `RaftNode.memberChanges` when the set of peers to query was last updated.
     private var seenMemberChanges: UInt64 = 0
 
     private let localID: NodeID
@@ -60,7 +60,7 @@ public struct VoteEligibility: Sendable {
 
     /// Rules out a bootstrap, because the group is known to exist. A node without a vote catches up instead,
     /// even if all other data directories are empty too.
-    public mutating func assumeBootstrapped(_ node: inout Node) {
+    public mutating func assumeBootstrapped(_ node: inout RaftNode) {
         if isPlanted(.bootstrapsGroupAgain) { return }
         guard let voterState = bootstrap?.voterState else { return }
         bootstrap = .replaced(localID: localID, voterState: voterState)
@@ -68,7 +68,7 @@ public struct VoteEligibility: Sendable {
     }
 
     /// When ``progress(_:at:wall:directory:on:)`` is next due.
-    public func deadline(of node: borrowing Node) -> Instant {
+    public func deadline(of node: borrowing RaftNode) -> Instant {
         if pendingState != nil { return nextWriteAt }
         let startup: Instant? = staleDiskCheck?.deadline(hasVote: !node.replica.raft.abstains)
         return min(startup ?? bootstrap?.deadline ?? .never, lostTailCheck?.deadline ?? .never)
@@ -89,7 +89,7 @@ public struct VoteEligibility: Sendable {
     public static func asksForLogEnd(_ query: UInt64) -> Bool { query & LostTailCheck.queryFlag != 0 }
 
     /// Returns this node's reply to a query from `peer`.
-    public func stateReply(of node: Node, for peer: NodeID, withLogEnd: Bool = false) -> PeerStateReply {
+    public func stateReply(of node: RaftNode, for peer: NodeID, withLogEnd: Bool = false) -> PeerStateReply {
         let voterState = voterState ?? VoterState(disk: 0, hasVote: true)
         // Report the voter state as unknown if this node has log entries but may not vote. A cluster exists
         // in that case, but this node can't say which disks bootstrapped it.
@@ -108,7 +108,8 @@ public struct VoteEligibility: Sendable {
 
     /// Handles a peer's reply, which is nil if the peer was unreachable or a different node responded.
     public mutating func handle(
-        _ reply: PeerStateReply?, to query: UInt64, from peer: NodeID, _ node: inout Node, at now: Instant,
+        _ reply: PeerStateReply?, to query: UInt64, from peer: NodeID, _ node: inout RaftNode,
+        at now: Instant,
         wall: WallTime
     ) -> Change? {
         guard !Self.asksForLogEnd(query) else {
@@ -148,7 +149,7 @@ public struct VoteEligibility: Sendable {
     /// Advances the node towards being allowed to vote, and returns any change to report. Each change is
     /// written to disk before it takes effect.
     public mutating func progress<D: Disk>(
-        _ node: inout Node, at now: Instant, wall: WallTime, directory: String, on disk: D
+        _ node: inout RaftNode, at now: Instant, wall: WallTime, directory: String, on disk: D
     ) -> Change? {
         progress(&node, at: now, wall: wall) { state throws(DiskError) in
             try state.write(to: directory, on: disk)
@@ -158,7 +159,7 @@ public struct VoteEligibility: Sendable {
 
     /// The same for a caller that writes in the background. `write` is polled until the state is durable.
     public mutating func progress(
-        _ node: inout Node, at now: Instant, wall: WallTime, write: (VoterState) throws(DiskError) -> Bool
+        _ node: inout RaftNode, at now: Instant, wall: WallTime, write: (VoterState) throws(DiskError) -> Bool
     ) -> Change? {
         // A removed node has no vote to regain.
         if node.isRemoved { (bootstrap, staleDiskCheck, pendingState) = (nil, nil, nil) }
@@ -201,7 +202,7 @@ public struct VoteEligibility: Sendable {
         return wasReplaced ? .rejoined : nil
     }
 
-    private mutating func checkLostTail(_ node: inout Node, at now: Instant, wall: WallTime) {
+    private mutating func checkLostTail(_ node: inout RaftNode, at now: Instant, wall: WallTime) {
         guard node.replica.raft.lostTail != nil, !node.isRemoved else { return lostTailCheck = nil }
         var check: LostTailCheck = lostTailCheck ?? LostTailCheck(localID: localID)
         check.add(voters: node.replica.raft.configuration.allVoters)
@@ -210,7 +211,7 @@ public struct VoteEligibility: Sendable {
     }
 
     /// Explains to the operator why the node can't help to elect a leader, although it has a vote.
-    public func lostTailReason(of node: borrowing Node, name: (NodeID) -> String) -> String? {
+    public func lostTailReason(of node: borrowing RaftNode, name: (NodeID) -> String) -> String? {
         guard let pending = lostTailCheck?.pendingVoters, !pending.isEmpty, node.replica.raft.leader == nil
         else { return nil }
         return "the last write to its log is incomplete, and may have been acknowledged; it votes only for a "

@@ -393,7 +393,7 @@ public struct Replica: Sendable {
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
         case .inbox(let note):
             effects.append(.deliver(note))
-        // `Node` handles these itself.
+        // `RaftNode` handles these itself.
         case .digest, .quiesce, .wake, .checkHeartbeats, .checkReport, .probe, .padding, .linkFailures: break
         }
     }

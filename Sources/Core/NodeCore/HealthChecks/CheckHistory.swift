@@ -92,7 +92,7 @@ package struct CheckHistory {
     }
 }
 
-extension Node {
+extension RaftNode {
     private static let maxCheckReports: Int = 1_024
 
     /// Sends the leader's report to the other voters, or a reply to the leader.

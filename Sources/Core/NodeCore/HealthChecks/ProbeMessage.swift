@@ -60,7 +60,7 @@ package struct ProbeMessage: FieldCodable, Equatable {
     }
 }
 
-extension Node {
+extension RaftNode {
     private static let maxProbeMessages: Int = 1_024
 
     package mutating func sendProbeMessage(

@@ -29,7 +29,7 @@ package struct ReplicaHealth: FieldCodable, Equatable {
     package init() {}
 
     package init(
-        group: GroupID, node: Node, eligibility: VoteEligibility, maxLag: Instant.TimeAmount,
+        group: GroupID, node: RaftNode, eligibility: VoteEligibility, maxLag: Instant.TimeAmount,
         at now: Instant
     ) {
         let raft: Raft = node.replica.raft
@@ -71,7 +71,7 @@ package struct ReplicaPosition: FieldCodable, Equatable {
     package var contents: RestoreJob.Contents = RestoreJob.Contents()
     package init() {}
 
-    package init(group: GroupID, node: Node) {
+    package init(group: GroupID, node: RaftNode) {
         let raft: Raft = node.replica.raft
         self.group = group
         lastTerm = raft.term(at: raft.lastIndex) ?? .zero

@@ -85,7 +85,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
 
     func row(_ key: [UInt8]) -> Row? {
         // `inout`, because reading the property would copy the node.
-        func read(_ node: inout Node) -> Row? { try? node.replica.keyspace.row(key).get() }
+        func read(_ node: inout RaftNode) -> Row? { try? node.replica.keyspace.row(key).get() }
         return read(&core.node)
     }
 

@@ -46,7 +46,7 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
 
     func withKeyspace(_ body: (Keyspace) -> Void) {
         // `inout`, because reading the property would copy the store.
-        func read(_ node: inout Node) { body(node.replica.keyspace) }
+        func read(_ node: inout RaftNode) { body(node.replica.keyspace) }
         read(&core.node)
     }
 

@@ -45,7 +45,7 @@ package final class AdmissionAdapter: AdmissionHost {
     package var authTime: WallTime { max(core.keyspace.lastTime, environment.wall) }
     package var access: AccessSummary {
         // Passed `inout`, because reading the property would copy the users and tokens.
-        func summary(of node: inout Node) -> AccessSummary { AccessSummary(node.replica.keyspace.access) }
+        func summary(of node: inout RaftNode) -> AccessSummary { AccessSummary(node.replica.keyspace.access) }
         return summary(of: &core.node)
     }
     package var accessState: Access { core.keyspace.access }

@@ -35,7 +35,7 @@ extension OutOfService {
     package func message(node: String) -> String { "\(node) is out of service: \(reason); \(advice)" }
 }
 
-/// Handles a node that is out of service (see `Node.takeOutOfService`): ends the client requests in
+/// Handles a node that is out of service (see `RaftNode.takeOutOfService`): ends the client requests in
 /// flight and fails `/readyz`.
 package final class OutOfServiceHandler: EnvironmentAccess {
     private static let pollInterval: Instant.TimeAmount = .milliseconds(10)

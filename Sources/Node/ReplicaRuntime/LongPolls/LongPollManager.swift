@@ -75,7 +75,7 @@ package final class LongPollManager: EnvironmentAccess {
     /// Checks the waiting requests that were woken or have timed out.
     func resumeDue() {
         // Passed `inout`, because reading the property would copy the state.
-        func due(at node: inout Node) -> [(Waiter, isOver: Bool)] {
+        func due(at node: inout RaftNode) -> [(Waiter, isOver: Bool)] {
             waiters.due(in: node.replica.keyspace, at: now)
         }
         for (waiter, isOver) in due(at: &core.node) { onDue(waiter, isOver) }

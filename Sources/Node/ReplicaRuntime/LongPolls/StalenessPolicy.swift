@@ -44,7 +44,7 @@ package final class StalenessPolicy: EnvironmentAccess {
     /// leader steps down when it loses its quorum.
     package var currentAsOf: Instant {
         // `inout`, because reading the property would copy the node.
-        func read(_ node: inout Node) -> Instant? {
+        func read(_ node: inout RaftNode) -> Instant? {
             node.replica.isReady ? now : node.replica.currentAsOf
         }
         return read(&core.node) ?? environment.startedAt

@@ -76,7 +76,7 @@ package final class WatchManager: EnvironmentAccess {
         func isDue(_ table: inout WatchTable) -> Bool {
             !table.isIdle && table.hasWork(upTo: core.keyspace.revision, at: now)
         }
-        func step(_ node: inout Node, wall: WallTime) {
+        func step(_ node: inout RaftNode, wall: WallTime) {
             table.step(node.replica.keyspace, at: now, wall: wall, into: &effects)
         }
         guard isDue(&table), core.keyspace.isHistoryComplete else { return }

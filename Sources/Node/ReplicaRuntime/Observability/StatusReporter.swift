@@ -101,7 +101,7 @@ package final class StatusReporter: EnvironmentAccess {
 /// A copy of the event loop's state, for status requests. The fields are copied once, because code that read
 /// them all directly from noncopyable values took minutes to compile.
 private struct NodeView {
-    let node: Node
+    let node: RaftNode
     let configuration: NodeConfiguration
     let memberList: MemberList
     let leaderHint: ResponseContext.Leader?

@@ -60,7 +60,7 @@ package final class CommandSubmitter: EnvironmentAccess {
     }
 
     private func propose(_ write: Write) {
-        func scannedKeys(in node: inout Node) -> Int {
+        func scannedKeys(in node: inout RaftNode) -> Int {
             node.replica.keyspace.scannedKeys(of: write.operation, upTo: Self.maxCountedKeys)
         }
         let keys: Int = scannedKeys(in: &core.node)
@@ -80,14 +80,14 @@ package final class CommandSubmitter: EnvironmentAccess {
     }
 
     /// More than a follower's pipeline holds would only wait at the leader, where it can't be shed.
-    private static func maxBytes(of node: inout Node) -> Int {
+    private static func maxBytes(of node: inout RaftNode) -> Int {
         let voters: Int = node.replica.raft.configuration.voters.count
         let share: Int = voters > 1 ? node.replica.raft.options.maxBytesInFlight : .max
         return min(share, node.replica.limits.pendingBytes)
     }
 
     /// Passed `inout`, because reading the property would copy the node.
-    private static func load(of node: inout Node) -> WriteWindow.Load {
+    private static func load(of node: inout RaftNode) -> WriteWindow.Load {
         WriteWindow.Load(count: node.replica.pendingClientWrites, bytes: node.replica.pendingWriteBytes)
     }
 

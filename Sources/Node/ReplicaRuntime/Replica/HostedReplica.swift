@@ -138,7 +138,7 @@ package final class HostedReplica: EnvironmentAccess {
         case .messageEnded(let offset, let wasTaken): messages.messageEnded(at: offset, wasTaken: wasTaken)
         case .deliver, .announced: delegates.state?.perform(replicaEffect)
         case .traced: delegate.perform(effect)
-        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Handled inside `Node`.
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // `RaftNode` has these.
         }
     }
 

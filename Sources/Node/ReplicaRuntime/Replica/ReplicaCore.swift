@@ -16,7 +16,7 @@ import TLS
     @usableFromInline package let environment: NodeEnvironment
     /// The node's state machine. Never assign it to a variable on a hot path, because the copy retains every
     /// buffer of the store.
-    @usableFromInline package var node: Node
+    @usableFromInline package var node: RaftNode
     /// Whether this node may vote yet, and the state of the startup checks that decide this.
     package var eligibility: VoteEligibility
     package var pending = RequestTable()
@@ -44,7 +44,7 @@ import TLS
         sharedAllowance =
             environment.policy.sharesBudgets
             ? SharedAllowance(account: environment.account, pendingLimit: replica.limits.pendingBytes) : nil
-        node = Node(
+        node = RaftNode(
             cluster: environment.memberList.cluster, peers: environment.memberList.peers.map(\.id),
             replica: replica,
             incarnation: Entropy.seed())
@@ -104,28 +104,28 @@ import TLS
     var deadline: Instant { Self.deadline(of: &node) }
 
     /// Passed `inout`, because reading the property would copy the node.
-    private static func deadline(of node: inout Node) -> Instant { node.deadline }
+    private static func deadline(of node: inout RaftNode) -> Instant { node.deadline }
 
     package var isLeader: Bool { Self.isLeader(&node) }
-    private static func isLeader(_ node: inout Node) -> Bool { node.replica.raft.role == .leader }
+    private static func isLeader(_ node: inout RaftNode) -> Bool { node.replica.raft.role == .leader }
 
     /// Whether this node leads, has committed an entry of its term, and is serving.
     package var isReady: Bool { Self.isReady(&node) }
-    private static func isReady(_ node: inout Node) -> Bool { node.replica.isReady }
+    private static func isReady(_ node: inout RaftNode) -> Bool { node.replica.isReady }
 
     /// Whether the replica has a format level at which it may use its state.
     package var isServing: Bool { Self.isServing(&node) }
-    private static func isServing(_ node: inout Node) -> Bool { node.replica.isServing }
+    private static func isServing(_ node: inout RaftNode) -> Bool { node.replica.isServing }
 
     package var isQuiescent: Bool { Self.isQuiescent(&node) }
-    private static func isQuiescent(_ node: inout Node) -> Bool { node.replica.raft.isQuiescent }
+    private static func isQuiescent(_ node: inout RaftNode) -> Bool { node.replica.raft.isQuiescent }
 
     var commitIndex: LogIndex { Self.commitIndex(&node) }
-    private static func commitIndex(_ node: inout Node) -> LogIndex { node.replica.raft.commit }
+    private static func commitIndex(_ node: inout RaftNode) -> LogIndex { node.replica.raft.commit }
 
     package var isUnconfirmed: Bool { Self.isUnconfirmed(&node, at: now) }
 
-    private static func isUnconfirmed(_ node: inout Node, at now: Instant) -> Bool {
+    private static func isUnconfirmed(_ node: inout RaftNode, at now: Instant) -> Bool {
         node.replica.raft.isUnconfirmed(at: now)
     }
 

@@ -299,7 +299,7 @@ final class ReadHandler: EnvironmentAccess {
         _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext
     ) -> ReadResult {
         // Passed `inout`, because reading the property would copy the state.
-        func render(from node: inout Node) -> ReadResult {
+        func render(from node: inout RaftNode) -> ReadResult {
             responder.api.render(
                 read: plan, keyspace: node.replica.keyspace, context: context)
         }

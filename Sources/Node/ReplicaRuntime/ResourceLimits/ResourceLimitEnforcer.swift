@@ -198,7 +198,7 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
     /// free.
     private var hasSettledWrites: Bool {
         // `inout`, because reading the property would copy the node.
-        func read(_ node: inout Node) -> Bool {
+        func read(_ node: inout RaftNode) -> Bool {
             node.replica.raft.lastIndex == node.replica.keyspace.appliedIndex
         }
         return core.pending.isEmpty && read(&core.node)

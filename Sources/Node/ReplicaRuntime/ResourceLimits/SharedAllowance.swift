@@ -31,7 +31,7 @@ package final class SharedAllowance {
     }
 
     /// Runs a step that may accept writes, within what the other replicas have left.
-    func meter(_ node: inout Node, _ step: (inout Node) -> Void) {
+    func meter(_ node: inout RaftNode, _ step: (inout RaftNode) -> Void) {
         let ledger: ResourceLedger = account.ledger
         let unused: Int = pendingLimit - (ledger.pendingBytes - account.pendingBytes)
         // Other event loops may accept writes during the step. Those are charged at the next one.
@@ -48,7 +48,7 @@ package final class SharedAllowance {
     }
 
     /// Gives back what the turn's completed writes and snapshot fetch had used.
-    package func finishTurn(_ node: inout Node) {
+    package func finishTurn(_ node: inout RaftNode) {
         if account.pendingBytes > 0 { account.pendingBytes = node.replica.pendingWriteBytes }
         if !node.isFetchingSnapshot, !account.ledger.fetches.isIdle {
             account.ledger.fetches.finish(for: account)

@@ -36,9 +36,9 @@ public final class SimulatedNode {
     public internal(set) var state = State.down
     /// The number of times that the process has started.
     public internal(set) var incarnation = 0
-    /// The production `Node` that this machine runs. After a crash it holds the last state of the process;
+    /// The `RaftNode` that this machine runs. After a crash it holds the last state of the process;
     /// before the first start it is nil.
-    public internal(set) var core: Node?
+    public internal(set) var core: RaftNode?
     /// The commands queued for the log thread and not yet executed, oldest first.
     public var pendingLog: [LogCommand] { (log?.running ?? []) + (log?.inbox ?? []) }
     /// The event loop's next deadline by the node's own clock. Cached, because computing it is expensive.

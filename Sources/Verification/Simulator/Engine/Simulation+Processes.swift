@@ -54,7 +54,7 @@ extension Simulation {
                 at: localTime)
             node.isCheckingEligibility = node.voteEligibility?.isSettled == false
             (node.peers, node.followedChanges, node.departed) = (peers, 0, [])
-            node.core = Node(
+            node.core = RaftNode(
                 cluster: Self.cluster, peers: peers, replica: replica, incarnation: incarnation)
             // The simulation skips the bootstrap, in which the founders learn of each other's disks.
             if !node.joinsLater, !node.hasLostData {

@@ -147,7 +147,7 @@ extension Simulation {
         case .transition(let transition):
             if transition.to == .leader { statistics.elections += 1 }
         case .changed, .stepped, .announced, .messageEnded, .deliver, .traced, .transferEnded: break
-        // These effects are handled inside `Node`.
+        // These effects are handled inside `RaftNode`.
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break
         }
     }
@@ -193,13 +193,15 @@ extension SimulatedNode {
     }
 
     /// Accesses the node in place, because binding it to a variable would copy it.
-    func withCore<Result>(_ body: (inout Node) -> Result) -> Result? { core?.withInPlace(to: body) }
+    func withCore<Result>(_ body: (inout RaftNode) -> Result) -> Result? { core?.withInPlace(to: body) }
 }
 
-extension Node {
+extension RaftNode {
     /// Runs `body` on the node in place. This method is mutating because Swift unwraps an optional without
     /// copying only for a mutating method.
-    @inline(never) fileprivate mutating func withInPlace<Result>(to body: (inout Node) -> Result) -> Result {
+    @inline(never) fileprivate mutating func withInPlace<Result>(to body: (inout RaftNode) -> Result)
+        -> Result
+    {
         body(&self)
     }
 }

@@ -348,7 +348,7 @@ extension Simulation {
         return nil
     }
 
-    private func whyNotIdle(_ node: Node, _ index: Int) -> String? {
+    private func whyNotIdle(_ node: RaftNode, _ index: Int) -> String? {
         let name = "n\(index + 1)"
         for link in node.links
         where healthyNodes.contains(Int(link.id.rawValue) - 1) && link.outbox.count > 64 {

@@ -41,7 +41,7 @@ struct NodeState: Sendable {
 
     /// Captures a node's current state. Inlining is disabled because the inlined code would copy `node` once
     /// per field.
-    @inline(never) init(of node: Node) {
+    @inline(never) init(of node: RaftNode) {
         role = node.replica.raft.role
         term = node.replica.raft.term
         vote = node.replica.raft.vote

@@ -88,7 +88,7 @@ extension SimulatedNode {
     /// Returns this node's last known state of a peer, without copying the node.
     func peerStateReply(for peer: NodeID, to query: UInt64) -> PeerStateReply? {
         let withLogEnd: Bool = VoteEligibility.asksForLogEnd(query)
-        func makeReply(_ core: inout Node?) -> PeerStateReply? {
+        func makeReply(_ core: inout RaftNode?) -> PeerStateReply? {
             // Unknown peers get no reply.
             core == nil || core!.linkIndex(peer) == nil
                 ? nil : voteEligibility?.stateReply(of: core!, for: peer, withLogEnd: withLogEnd)

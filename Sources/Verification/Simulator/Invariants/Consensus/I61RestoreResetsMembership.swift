@@ -48,7 +48,7 @@ final class RestoreResetsMembership: Invariant {
     /// Runs the only member and checks that it becomes a ready leader without peers.
     private func lead(_ replica: Replica) throws(Violation) {
         let peers = replica.members.map(\.id).filter { $0 != replica.raft.id }
-        var node = Node(cluster: ClusterID(1), peers: peers, replica: replica, incarnation: 1)
+        var node = RaftNode(cluster: ClusterID(1), peers: peers, replica: replica, incarnation: 1)
         var (now, wall) = (Instant.zero, WallTime(milliseconds: 0))
         var effects: [NodeEffect] = []
         for _ in 0..<20 {

@@ -6,12 +6,12 @@ public import Replication
 package import Store
 import Wire
 
-/// One node of a cluster, as a value type.
+/// One member of one Raft group, with its log and its links to the others, as a value type.
 ///
 /// In each loop iteration (a turn) the caller steps every pending event, then calls
 /// ``endTurn(at:wall:into:)`` once and performs the effects. A turn's writes share one disk write, and its
 /// messages share one request per peer.
-public struct Node: Sendable {
+public struct RaftNode: Sendable {
     /// The cluster that this node belongs to.
     public let cluster: ClusterID
     /// This node's ID.

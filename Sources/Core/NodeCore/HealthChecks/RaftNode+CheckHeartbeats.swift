@@ -4,7 +4,7 @@ import Consensus
 package import Primitives
 import Replication
 
-extension Node {
+extension RaftNode {
     private static let maxCheckHeartbeats = 1 << 18
 
     /// Tells the leader, if there is one, that the checks with these versions got a heartbeat.

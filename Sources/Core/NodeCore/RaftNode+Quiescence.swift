@@ -16,7 +16,7 @@ struct Activity: Sendable {
     var lastIndex = LogIndex.zero
 }
 
-extension Node {
+extension RaftNode {
     /// Tells the node whether requests or streams depend on it. Call it before the end of each turn.
     public mutating func setHasClients(_ hasClients: Bool) { activity.hasClients = hasClients }
 

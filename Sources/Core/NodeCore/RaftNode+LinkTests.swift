@@ -55,7 +55,7 @@ struct LinkTests: Sendable {
     var handOver: (term: Term, count: Int, cooldownEnd: Instant)?
 }
 
-extension Node {
+extension RaftNode {
     /// The peers that are in contact, but that this node's requests, or its large ones, do not reach.
     package var unreachedPeers: [NodeID] {
         linkTests.byPeer.filter { $0.value.failures >= LinkTest.maxFailures }.keys.sorted()

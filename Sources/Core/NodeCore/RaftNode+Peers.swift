@@ -4,7 +4,7 @@ public import Replication
 import Store
 public import Wire
 
-extension Node {
+extension RaftNode {
     /// Sends the messages queued in this event loop iteration. They are piggybacked on responses to the
     /// peers' HTTP requests if possible, and otherwise sent in new requests.
     mutating func exchange(at now: Instant) {

@@ -1,7 +1,7 @@
 public import Primitives
 import Replication
 
-extension Node {
+extension RaftNode {
     /// Sets how many bytes of writes are admitted until the next call. `bytes` limits writes that add data,
     /// and `reserve` limits writes that finish work already in progress.
     public mutating func allowWrites(bytes: Int, reserve: Int = .max, at now: Instant, wall: WallTime) {

@@ -24,7 +24,7 @@ struct Rejoining: Sendable {
     var proof: LogIndex?
 }
 
-extension Node {
+extension RaftNode {
     /// Proposes a no-op to prove that this node has caught up after losing its disk. Once the node applies
     /// the no-op, it again has every entry that it ever acknowledged: see `Consensus.docc/Consensus.md`.
     mutating func requestProof(_ now: Instant, _ wall: WallTime) {

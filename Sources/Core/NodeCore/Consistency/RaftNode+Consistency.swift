@@ -6,7 +6,7 @@ public import Primitives
 public import Replication
 public import Store
 
-/// An action that a ``Node`` requests for the consistency check.
+/// An action that a ``RaftNode`` requests for the consistency check.
 public enum ConsistencyEffect: Sendable {
     /// Hash this state off the node's thread, and report ``NodeEvent/hashed(_:_:)``.
     case hash(Keyspace, DigestRound)
@@ -31,7 +31,7 @@ public struct ConsistencyState: Sendable {
     /// The number of times that this replica's digest was compared with another replica's.
     public fileprivate(set) var comparisons: UInt64 = 0
 
-    /// When ``Node/advanceConsistency(_:_:)`` is due.
+    /// When ``RaftNode/advanceConsistency(_:_:)`` is due.
     var deadline: Instant
     /// This replica's progress in the comparison `round`; nil once the round has ended.
     fileprivate var status: DigestReport.Status?
@@ -44,7 +44,7 @@ public struct ConsistencyState: Sendable {
     fileprivate var wantedAfter: DigestRound? = .zero
     fileprivate var nextRequest = Instant.zero
     /// The comparison coordinator: one element on the leader, otherwise empty. An array keeps it on the heap,
-    /// which makes `Node` values cheaper to copy.
+    /// which makes `RaftNode` values cheaper to copy.
     fileprivate var coordinator: [DigestCoordinator] = []
 
     init(isEnabled: Bool) { deadline = isEnabled ? .zero : .never }
@@ -59,7 +59,7 @@ public struct ConsistencyState: Sendable {
     }
 }
 
-extension Node {
+extension RaftNode {
     /// Requests a comparison of the replicas' states and returns the current round. The first result with a
     /// later round answers the request.
     public mutating func requestComparison() -> DigestRound {

@@ -5,7 +5,7 @@ import Replication
 // Detects from request latency whether a leader's network link is saturated. A slow disk can't cause a false
 // alarm, because a peer responds without waiting long for its disk.
 
-extension Node {
+extension RaftNode {
     /// The longest time that a request may be in flight on a healthy link to a nearby peer.
     static var linkSaturationThreshold: Instant.TimeAmount { .milliseconds(500) }
 

@@ -32,7 +32,7 @@ struct LeaderCheck: Sendable {
     }
 }
 
-extension Node {
+extension RaftNode {
     mutating func handleDisconnection(of peer: NodeID, _ now: Instant, _ wall: WallTime) {
         guard peer == replica.raft.leader, replica.raft.configuration.isVoter(localID) else { return }
         leaderCheck.suspect = peer

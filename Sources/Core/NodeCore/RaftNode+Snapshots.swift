@@ -29,7 +29,7 @@ struct FetchTimeout: Sendable {
     mutating func reset() { duration = Self.minimum }
 }
 
-extension Node {
+extension RaftNode {
     mutating func fetch(
         _ reference: SnapshotReference, from source: NodeID, _ now: Instant, _ wall: WallTime
     ) {
