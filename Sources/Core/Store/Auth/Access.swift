@@ -41,6 +41,8 @@ public struct AccessUser: Sendable, Equatable {
 
     /// Whether the user has the `admin` role.
     public var isAdministrator: Bool { roles.contains(AccessRole.administrator) }
+
+    package init() {}
 }
 
 /// A named list of grants.
@@ -58,6 +60,8 @@ public struct AccessRole: Sendable, Equatable {
         (role.name, role.grants) = (administrator, [.everything])
         return role
     }()
+
+    package init() {}
 }
 
 /// The access control state: users, roles, tokens and rate limits.
@@ -261,31 +265,25 @@ extension KeyRange {
 
 // MARK: - Rows
 
-extension AccessUser: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(name, password, roles, passwordVersion, createdAt)
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        (name, password) = (try reader.next(), try reader.next())
-        (roles, passwordVersion, createdAt) = (try reader.next(), try reader.next(), try reader.next())
+extension AccessUser: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name, &password, &roles)
+        try f.hidden(&passwordVersion, &createdAt)
     }
 }
 
-extension AccessRole: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.values(name, grants) }
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        (name, grants) = (try reader.next(), try reader.next())
+extension AccessRole: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name, &grants)
     }
 }
 
 /// The stored form of `Access.isEnabled` and `Access.version`.
-private struct AccessSettings: BinaryCodable {
+private struct AccessSettings: FieldCodable {
     var isEnabled = false, version: UInt64 = 0
     init() {}
-    package func encode(into writer: inout ByteWriter) { writer.values(isEnabled, version) }
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        (isEnabled, version) = (try reader.next(), try reader.next())
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&isEnabled, &version)
     }
 }
 

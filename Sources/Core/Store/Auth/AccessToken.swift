@@ -43,55 +43,47 @@ public struct AccessToken: Sendable, Equatable {
 
     /// Whether the token has all of its user's permissions.
     public var isUnrestricted: Bool { roles == nil && scope == nil }
+
+    package init() {}
 }
 
-extension AccessToken: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(id, digest, user, name, roles, scope, expiresAt, isLogin, createdAt)
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        (id, digest, user, name) = (
-            try reader.next(), try reader.next(), try reader.next(), try reader.next()
-        )
-        (roles, scope, expiresAt) = (try reader.next(), try reader.next(), try reader.next())
-        (isLogin, createdAt) = (try reader.next(), try reader.next())
+extension AccessToken: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id, &digest, &user)
+        try f.hidden(&name, &roles, &scope)
+        try f.hidden(&expiresAt, &isLogin, &createdAt)
     }
 }
 
 /// Who logged in with a JWT, and through which binding.
-package struct TokenIdentity: Sendable, Equatable, BinaryCodable {
-    package let binding: String
-    package let subject: String
+package struct TokenIdentity: Sendable, Equatable, FieldCodable {
+    package internal(set) var binding: String
+    package internal(set) var subject: String
 
     package init(binding: String, subject: String) {
         self.binding = binding
         self.subject = subject
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.values(binding, subject) }
+    package init() { self.init(binding: "", subject: "") }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        self.init(binding: try reader.next(), subject: try reader.next())
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&binding, &subject)
     }
 }
 
 /// A token's row. It ends with the fields of level 5 only if one of them is set.
-struct StoredToken: BinaryCodable {
+struct StoredToken: FieldCodable {
     var token: AccessToken
 
     init(_ token: AccessToken) { self.token = token }
 
-    func encode(into writer: inout ByteWriter) {
-        token.encode(into: &writer)
-        guard token.identity != nil || token.lastUsedAt != nil else { return }
-        writer.values(token.identity, token.lastUsedAt)
-    }
+    init() { self.init(AccessToken()) }
 
-    init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        token = try reader.next()
-        guard !reader.isAtEnd else { return }
-        token.identity = try TokenIdentity?(reading: &reader)
-        token.lastUsedAt = try WallTime?(reading: &reader)
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&token)
+        guard f.continues(if: token.identity != nil || token.lastUsedAt != nil) else { return }
+        try f.hidden(&token.identity)
+        try f.hidden(&token.lastUsedAt)
     }
 }

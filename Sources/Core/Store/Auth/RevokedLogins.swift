@@ -2,12 +2,12 @@ import Primitives
 
 /// A user's last revoked logins. Namespaces copy them, so that a revocation also holds on a node whose root
 /// replica is behind.
-struct RevokedLogins: Sendable, Equatable, BinaryCodable {
-    private struct Entry: Equatable, BinaryCodable {
-        let id: String
-        let expiresAt: WallTime?
+struct RevokedLogins: Sendable, Equatable, FieldCodable {
+    private struct Entry: Equatable, FieldCodable {
+        var id: String
+        var expiresAt: WallTime?
         /// The first `Access.version` without the token.
-        let version: UInt64
+        var version: UInt64
 
         init(_ token: AccessToken, version: UInt64) {
             id = token.id
@@ -15,12 +15,10 @@ struct RevokedLogins: Sendable, Equatable, BinaryCodable {
             self.version = version
         }
 
-        func encode(into writer: inout ByteWriter) { writer.values(id, expiresAt, version) }
+        init() { (id, version) = ("", 0) }
 
-        init(reading reader: inout ByteReader) throws(ByteReaderError) {
-            id = try reader.next()
-            expiresAt = try WallTime?(reading: &reader)
-            version = try reader.next()
+        mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+            try f.hidden(&id, &expiresAt, &version)
         }
     }
 
@@ -42,11 +40,8 @@ struct RevokedLogins: Sendable, Equatable, BinaryCodable {
         entries = entries.suffix(Self.maxCount)
     }
 
-    func encode(into writer: inout ByteWriter) { writer.values(entries, minVersion) }
-
-    init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        entries = try reader.next()
-        minVersion = try reader.next()
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&entries, &minVersion)
     }
 }
 

@@ -202,15 +202,15 @@ public struct TransactionOutcome: Sendable, Equatable {
 /// A condition that did not hold.
 public struct FailedCondition: Sendable, Equatable {
     /// The index of the condition in its transaction.
-    public let index: Int
+    public internal(set) var index: Int
     /// The value that the condition found: a revision, version, key count or current fencing token. Nil for a
     /// condition on a value or lease, and for a lock without a holder.
-    public let found: UInt64?
+    public internal(set) var found: UInt64?
     /// The revision of the key's last write, or 0 if the key does not exist. Nil if the condition is not on a
     /// key.
-    public let revision: UInt64?
+    public internal(set) var revision: UInt64?
     /// For a condition on a key's lease, the id of the lease that the key has. Otherwise nil.
-    public let lease: String?
+    public internal(set) var lease: String?
 
     /// Creates a failed condition.
     public init(index: Int, found: UInt64?, revision: UInt64?, lease: String? = nil) {

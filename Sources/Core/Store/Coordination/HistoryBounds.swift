@@ -60,40 +60,21 @@ public struct HistoryCommand: Sendable, Equatable {
     public var isEmpty: Bool { self == HistoryCommand() }
 }
 
-extension HistoryBounds: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        maximumAge = try reader.signed()
-        minimumRevisions = try reader.varint()
-        maximumRevisions = try reader.varint()
-        maximumBytes = try reader.varint()
-    }
+extension HistoryBounds: FieldCodable {
+    package init() { (maximumAge, minimumRevisions, maximumRevisions, maximumBytes) = (0, 0, 0, 0) }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(maximumAge, minimumRevisions, maximumRevisions, maximumBytes)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&maximumAge, &minimumRevisions, &maximumRevisions, &maximumBytes)
     }
 }
 
-extension HistoryCommand: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.bool(maximumAge != nil)
-        if let maximumAge { writer.signed(maximumAge) }
-        for number in [minimumRevisions, maximumRevisions, maximumBytes] {
-            writer.bool(number != nil)
-            if let number { writer.varint(number) }
-        }
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        if try reader.bool() { maximumAge = try reader.signed() }
-        minimumRevisions = try reader.next()
-        maximumRevisions = try reader.next()
-        maximumBytes = try reader.next()
-        let isValid =
-            maximumAge.map(HistoryBounds.ages.contains) ?? true
-            && minimumRevisions.map(HistoryBounds.revisions.contains) ?? true
-            && maximumRevisions.map(HistoryBounds.revisions.contains) ?? true
-            && maximumBytes.map(HistoryBounds.bytes.contains) ?? true
-        guard isValid else { throw .malformed }
+extension HistoryCommand: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&maximumAge, &minimumRevisions, &maximumRevisions, &maximumBytes)
+        try f.check(maximumAge.map(HistoryBounds.ages.contains) ?? true)
+        try f.check(minimumRevisions.map(HistoryBounds.revisions.contains) ?? true)
+        try f.check(maximumRevisions.map(HistoryBounds.revisions.contains) ?? true)
+        try f.check(maximumBytes.map(HistoryBounds.bytes.contains) ?? true)
     }
 }
 

@@ -28,6 +28,8 @@ package protocol FieldVisitor {
     /// Checks a condition that may involve several fields. If it does not hold, a decoder rejects the field
     /// `name` with `reason`.
     mutating func check(_ holds: Bool, _ name: String, _ reason: String) throws(Failure)
+    /// Returns whether optional fields follow at the end of a row. An encoder omits them unless `isNeeded`.
+    func continues(if isNeeded: Bool) -> Bool
 }
 
 extension FieldVisitor {
@@ -38,6 +40,30 @@ extension FieldVisitor {
     }
 
     package mutating func traceparent(_: inout String?) throws(Failure) {}
+    package func continues(if isNeeded: Bool) -> Bool { isNeeded }
+
+    /// Checks a condition on fields that are only in the binary encoding.
+    mutating func check(_ holds: Bool) throws(Failure) { try check(holds, "", "is malformed") }
+
+    mutating func hidden(_ a: inout some BinaryCodable, _ b: inout some BinaryCodable) throws(Failure) {
+        try hidden(&a)
+        try hidden(&b)
+    }
+
+    mutating func hidden(
+        _ a: inout some BinaryCodable, _ b: inout some BinaryCodable, _ c: inout some BinaryCodable
+    ) throws(Failure) {
+        try hidden(&a, &b)
+        try hidden(&c)
+    }
+
+    mutating func hidden(
+        _ a: inout some BinaryCodable, _ b: inout some BinaryCodable, _ c: inout some BinaryCodable,
+        _ d: inout some BinaryCodable
+    ) throws(Failure) {
+        try hidden(&a, &b)
+        try hidden(&c, &d)
+    }
 }
 
 /// The validation rule of a field.
@@ -182,6 +208,8 @@ extension ByteWriter: FieldVisitor {
 
 extension ByteReader: FieldVisitor {
     package typealias Failure = ByteReaderError
+
+    package func continues(if _: Bool) -> Bool { !isAtEnd }
 
     package mutating func traceparent(_ value: inout String?) throws(ByteReaderError) {
         guard rest.first == traceparentTag else { return }

@@ -183,6 +183,9 @@ extension StringEnumValue {
         guard let choice = Self.allCases.first(where: { $0.apiValue == apiValue }) else { return nil }
         self = choice
     }
+}
+
+extension BinaryCodable where Self: RawRepresentable<UInt8> {
     package func encode(into writer: inout ByteWriter) { writer.byte(rawValue) }
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         guard let choice = Self(rawValue: try reader.byte()) else { throw .malformed }

@@ -247,7 +247,7 @@ extension Coordination {
 
 /// Tracks when idempotency records expire. Every hour it notes the latest sequence number, and records up to
 /// that number expire a day later.
-struct OutcomeExpiry: BinaryCodable {
+struct OutcomeExpiry: FieldCodable {
     /// The retention period in hours.
     static let count = 24
     static let key = RowKey(.outcomeHours)
@@ -259,14 +259,10 @@ struct OutcomeExpiry: BinaryCodable {
 
     init(timer: UInt64) { self.timer = timer }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        timer = try reader.varint()
-        expiredUpTo = try reader.varint()
-        for _ in 0..<(try reader.count()) { ends.append(try reader.varint()) }
-    }
+    init() { self.init(timer: 0) }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(timer, expiredUpTo, ends)
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&timer, &expiredUpTo, &ends)
     }
 }
 

@@ -62,12 +62,6 @@ extension Outcome: BinaryCodable {
 }
 
 extension ByteWriter {
-    /// Writes a presence flag, followed by the value if there is one.
-    mutating func optional<Value>(_ value: Value?, _ encode: (Value, inout ByteWriter) -> Void) {
-        bool(value != nil)
-        if let value { encode(value, &self) }
-    }
-
     /// Writes a count followed by the values.
     mutating func list<Value>(_ values: [Value], _ encode: (Value, inout ByteWriter) -> Void) {
         varint(UInt64(values.count))
@@ -124,16 +118,11 @@ extension TransactionOutcome: BinaryCodable {
     }
 }
 
-extension FailedCondition: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(index, found, revision, lease)
-    }
+extension FailedCondition: FieldCodable {
+    package init() { self.init(index: 0, found: nil, revision: nil, lease: nil) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        self.init(
-            index: try reader.count(), found: try reader.next(),
-            revision: try reader.next(),
-            lease: try reader.next())
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&index, &found, &revision, &lease)
     }
 }
 
@@ -186,24 +175,16 @@ extension TransactionRejection: BinaryCodable {
         case .conditionsFailed(let failed): writer.tagged(1, failed)
         case .overlap(let key): writer.tagged(2, key)
         case .step(let path, let rejection):
-            writer.byte(3)
-            writer.list(path) { $1.varint(UInt64($0)) }
-            rejection.encode(into: &writer)
+            writer.tagged(3, path, rejection)
         case .readLimitExceeded: writer.byte(4)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1:
-            var failed: [FailedCondition] = []
-            for _ in 0..<(try reader.count()) { failed.append(try FailedCondition(reading: &reader)) }
-            self = .conditionsFailed(failed)
-        case 2: self = .overlap(key: [UInt8](try reader.sized()))
-        case 3:
-            var path: [Int] = []
-            for _ in 0..<(try reader.count()) { path.append(try reader.count()) }
-            self = .step(at: path, try StepRejection(reading: &reader))
+        case 1: self = .conditionsFailed(try reader.next())
+        case 2: self = .overlap(key: try reader.next())
+        case 3: self = .step(at: try reader.next(), try reader.next())
         case 4: self = .readLimitExceeded
         default: throw .malformed
         }
@@ -228,11 +209,11 @@ extension StepRejection: BinaryCodable {
         switch try reader.byte() {
         case 0: self = .notAnInteger
         case 1: self = .overflow
-        case 2: self = .queue(try QueueRejection(reading: &reader))
+        case 2: self = .queue(try reader.next())
         case 17: self = .topic(try reader.next())
         case 18: self = .inbox(try reader.next())
         case 3: self = .full
-        case 4: self = .leaseNotFound(try reader.string())
+        case 4: self = .leaseNotFound(try reader.next())
         case 190: self = .lockedBySession
         default: throw .malformed
         }
@@ -322,25 +303,25 @@ extension CoordinationRejection: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .leaseNotFound(try reader.string())
-        case 2: self = .leaseExists(try reader.string())
+        case 1: self = .leaseNotFound(try reader.next())
+        case 2: self = .leaseExists(try reader.next())
         case 190: self = .lockedBySession
         case 3: self = .full
         case 115: self = .outcomeEvicted
-        case 15: self = .queue(try QueueRejection(reading: &reader))
+        case 15: self = .queue(try reader.next())
         case 17: self = .topic(try reader.next())
         case 18: self = .inbox(try reader.next())
-        case 16: self = .barrier(try BarrierRejection(reading: &reader))
-        case 10: self = .lock(try LockRejection(reading: &reader))
-        case 8: self = .task(try TaskRejection(reading: &reader))
-        case 13: self = .job(try JobRejection(reading: &reader))
-        case 11: self = .participant(try ParticipantRejection(reading: &reader))
-        case 12: self = .group(try GroupRejection(reading: &reader))
-        case 52: self = .member(try MembershipRejection(reading: &reader))
-        case 121: self = .namespace(try NamespaceRejection(reading: &reader))
-        case 141: self = .service(try ServiceRejection(reading: &reader))
-        case 53: self = .access(try AccessRejection(reading: &reader))
-        case 50: self = .historyBounds(minimum: try reader.varint(), maximum: try reader.varint())
+        case 16: self = .barrier(try reader.next())
+        case 10: self = .lock(try reader.next())
+        case 8: self = .task(try reader.next())
+        case 13: self = .job(try reader.next())
+        case 11: self = .participant(try reader.next())
+        case 12: self = .group(try reader.next())
+        case 52: self = .member(try reader.next())
+        case 121: self = .namespace(try reader.next())
+        case 141: self = .service(try reader.next())
+        case 53: self = .access(try reader.next())
+        case 50: self = .historyBounds(minimum: try reader.next(), maximum: try reader.next())
         default: throw .malformed
         }
     }
@@ -357,11 +338,10 @@ extension LeaseOutcome: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .granted(try Lease(reading: &reader))
-        case 2: self = .renewed(try Lease(reading: &reader))
+        case 1: self = .granted(try reader.next())
+        case 2: self = .renewed(try reader.next())
         case 3:
-            self = .revoked(
-                keys: try reader.count(), holds: try reader.count(), revision: try reader.counter())
+            self = .revoked(keys: try reader.next(), holds: try reader.next(), revision: try reader.next())
         default: throw .malformed
         }
     }

@@ -41,23 +41,14 @@ package struct KeyOperation: Sendable, Equatable {
     }
 }
 
-extension KeyOperation: BinaryCodable, CustomStringConvertible {
-    package func encode(into writer: inout ByteWriter) {
-        writer.byte(verb.rawValue)
-        writer.sized(key)
-        writer.sized(value)
-        writer.varint(flags)
-        writer.counter(index)
-        writer.string(session)
-    }
+extension KeyOperation: FieldCodable, CustomStringConvertible {
+    package init() { self.init(.get, []) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        verb = try Verb(reading: &reader)
-        (key, value) = ([UInt8](try reader.sized()), [UInt8](try reader.sized()))
-        (flags, index, session) = (try reader.varint(), try reader.counter(), try reader.string())
-        guard verb.isTree || !key.isEmpty, key.count <= Limits.leasedKeyBytes,
-            value.count <= Limits.valueBytes, session.isEmpty || Limits.isValidLeaseID(session)
-        else { throw .malformed }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&verb, &key, &value)
+        try f.hidden(&flags, &index, &session)
+        try f.check((verb.isTree || !key.isEmpty) && key.count <= Limits.leasedKeyBytes)
+        try f.check(value.count <= Limits.valueBytes && (session.isEmpty || Limits.isValidLeaseID(session)))
     }
 
     /// Omits the value, because log listings show this text.

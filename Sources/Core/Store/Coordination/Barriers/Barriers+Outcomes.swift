@@ -60,11 +60,11 @@ extension BarrierOutcome: ActionResult {
     }
 }
 
-extension BarrierBreak: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.values(barrier, generation, cause) }
+extension BarrierBreak: FieldCodable {
+    package init() { self.init(barrier: "", generation: 0, cause: .reset) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        (barrier, generation, cause) = (try reader.next(), try reader.next(), try reader.next())
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&barrier, &generation, &cause)
     }
 }
 
@@ -89,11 +89,11 @@ extension BarrierRejection: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .notFound(try reader.string())
-        case 2: self = .broken(try BarrierBreak(reading: &reader))
-        case 3: self = .partiesMismatch(try reader.string(), parties: try reader.count())
-        case 4: self = .generationMismatch(try reader.string(), current: try reader.varint())
-        case 5: self = .notArrived(try reader.string(), member: try reader.string())
+        case 1: self = .notFound(try reader.next())
+        case 2: self = .broken(try reader.next())
+        case 3: self = .partiesMismatch(try reader.next(), parties: try reader.next())
+        case 4: self = .generationMismatch(try reader.next(), current: try reader.next())
+        case 5: self = .notArrived(try reader.next(), member: try reader.next())
         default: throw .malformed
         }
     }

@@ -96,10 +96,10 @@ public struct BarrierBreak: Sendable, Equatable {
     }
 
     /// The barrier's name.
-    public let barrier: String
+    public internal(set) var barrier: String
     /// The broken generation.
-    public let generation: UInt64
-    package let cause: Cause
+    public internal(set) var generation: UInt64
+    package internal(set) var cause: Cause
 }
 
 /// The reason that a barrier command was rejected.

@@ -23,13 +23,11 @@ extension GroupOutcome {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .configured(try PartitionGroup(reading: &reader), isNew: try reader.bool())
-        case 2:
-            self = .joined(
-                try GroupAssignment(reading: &reader), try Lease(reading: &reader), isNew: try reader.bool())
-        case 3: self = .synced(generation: try reader.varint(), released: try reader.count())
-        case 4: self = .left(try reader.string())
-        case 5: self = .deleted(members: try reader.count())
+        case 1: self = .configured(try reader.next(), isNew: try reader.next())
+        case 2: self = .joined(try reader.next(), try reader.next(), isNew: try reader.next())
+        case 3: self = .synced(generation: try reader.next(), released: try reader.next())
+        case 4: self = .left(try reader.next())
+        case 5: self = .deleted(members: try reader.next())
         default: throw .malformed
         }
     }
@@ -58,12 +56,12 @@ extension GroupRejection: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .notFound(try reader.string())
-        case 2: self = .memberNotFound(try reader.string(), worker: try reader.string())
-        case 3: self = .generationMismatch(named: try reader.varint(), current: try reader.varint())
-        case 4: self = .hasMembers(try reader.string(), try reader.count())
-        case 5: self = .tooManyMembers(try reader.count())
-        case 120: self = .fenced(try reader.string(), worker: try reader.string())
+        case 1: self = .notFound(try reader.next())
+        case 2: self = .memberNotFound(try reader.next(), worker: try reader.next())
+        case 3: self = .generationMismatch(named: try reader.next(), current: try reader.next())
+        case 4: self = .hasMembers(try reader.next(), try reader.next())
+        case 5: self = .tooManyMembers(try reader.next())
+        case 120: self = .fenced(try reader.next(), worker: try reader.next())
         default: throw .malformed
         }
     }

@@ -85,19 +85,8 @@ public struct GroupMember: FieldCodable, Equatable {
         try f.hidden(&generation)
         try f.hidden(&timer)
         try f.hidden(&joinedAt)
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        try fields(&reader)
-        if !reader.isAtEnd { isSuccessor = try reader.bool() }
-        if !reader.isAtEnd { formerTimeout = try reader.signed() }
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        var copy: GroupMember = self
-        copy.fields(&writer)
-        if isSuccessor || formerTimeout > 0 { writer.bool(isSuccessor) }
-        if formerTimeout > 0 { writer.signed(formerTimeout) }
+        if f.continues(if: isSuccessor || formerTimeout > 0) { try f.hidden(&isSuccessor) }
+        if f.continues(if: formerTimeout > 0) { try f.hidden(&formerTimeout) }
     }
 }
 

@@ -39,10 +39,10 @@ extension NewJob: BinaryCodable {
         default: throw .malformed
         }
         combination = try Combination(reading: &reader)
-        quorum = try reader.number32()
+        quorum = try reader.next()
         timeout = try reader.milliseconds(from: 1)
         backupAfter = try reader.milliseconds(from: 1)
-        maximumAttempts = try reader.number32()
+        maximumAttempts = try reader.next()
         guard 1...Limits.jobParts ~= parts.count, 1...parts.count ~= Int(quorum),
             1...Limits.taskAttempts ~= maximumAttempts
         else { throw .malformed }
@@ -63,45 +63,19 @@ extension NewJob: BinaryCodable {
 
 // MARK: - Rows
 
-extension JobRecord: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        id = try JobID(reading: &reader)
-        range = try reader.next()
-        count = try reader.number32()
-        combination = try Combination(reading: &reader)
-        quorum = try reader.number32()
-        timeout = try reader.signed()
-        backupAfter = try reader.signed()
-        maximumAttempts = try reader.number32()
-        createdAt = WallTime(milliseconds: try reader.signed())
-        status = try Status(reading: &reader)
-        finishedAt = try reader.bool() ? WallTime(milliseconds: try reader.signed()) : nil
-        done = try reader.number32()
-        next = try reader.number32()
-        returned = try reader.number32()
-        byteCount = try reader.varint()
-        firstKind = try reader.next()
-        backupTimer = try reader.varint()
-        backupMark = try reader.varint()
-        overdueToken = try reader.varint()
+extension JobRecord: FieldCodable {
+    package init() {
+        self.init(
+            id: JobID(0), range: nil, count: 0, combination: .none, quorum: 0, timeout: 0, backupAfter: 0,
+            maximumAttempts: 0, createdAt: WallTime(milliseconds: 0))
     }
 
-    package func encode(into writer: inout ByteWriter) {
-        id.encode(into: &writer)
-        writer.optional(range) { $0.encode(into: &$1) }
-        writer.varint(UInt64(count))
-        writer.byte(combination.rawValue)
-        writer.varint(UInt64(quorum))
-        writer.signed(timeout)
-        writer.signed(backupAfter)
-        writer.varint(UInt64(maximumAttempts))
-        writer.signed(createdAt.milliseconds)
-        status.encode(into: &writer)
-        writer.optional(finishedAt) { $1.signed($0.milliseconds) }
-        for number in [done, next, returned] { writer.varint(UInt64(number)) }
-        writer.varint(byteCount)
-        writer.optional(firstKind) { $1.byte($0.rawValue) }
-        for number in [backupTimer, backupMark, overdueToken] { writer.varint(number) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id, &range, &count, &combination)
+        try f.hidden(&quorum, &timeout, &backupAfter, &maximumAttempts)
+        try f.hidden(&createdAt, &status, &finishedAt)
+        try f.hidden(&done, &next, &returned, &byteCount)
+        try f.hidden(&firstKind, &backupTimer, &backupMark, &overdueToken)
     }
 }
 
@@ -112,9 +86,7 @@ extension JobRecord.Status: BinaryCodable {
         case 2: self = .completed
         case 3:
             self = .failed(
-                JobFailure(
-                    part: try reader.number32(), isTimeout: try reader.bool(),
-                    reason: [UInt8](try reader.sized())))
+                JobFailure(part: try reader.next(), isTimeout: try reader.next(), reason: try reader.next()))
         case 4: self = .cancelled
         default: throw .malformed
         }
@@ -130,38 +102,30 @@ extension JobRecord.Status: BinaryCodable {
     }
 }
 
-extension JobPart: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        failures = try reader.number32()
-        for _ in 0..<(try reader.count()) {
-            claims.append(
-                PartClaim(
-                    token: try reader.varint(), worker: try reader.string(), timer: try reader.varint(),
-                    request: try RequestID(reading: &reader)))
-        }
-        result =
-            try reader.bool()
-            ? Result(token: try reader.varint(), bytes: [UInt8](try reader.sized())) : nil
-    }
+extension PartClaim: FieldCodable {
+    init() { self.init(token: 0, worker: "", timer: 0, request: RequestID(high: 0, low: 0)) }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.varint(UInt64(failures))
-        writer.list(claims) { claim, writer in
-            writer.varint(claim.token)
-            writer.string(claim.worker)
-            writer.varint(claim.timer)
-            writer.fixed(claim.request.high)
-            writer.fixed(claim.request.low)
-        }
-        writer.optional(result) { result, writer in
-            writer.varint(result.token)
-            writer.sized(result.bytes)
-        }
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&token, &worker, &timer, &request)
+    }
+}
+
+extension JobPart.Result: FieldCodable {
+    init() { self.init(token: 0, bytes: []) }
+
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&token, &bytes)
+    }
+}
+
+extension JobPart: FieldCodable {
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&failures, &claims, &result)
     }
 }
 
 /// Counters and timers that cover all jobs.
-struct JobCounts: BinaryCodable, Equatable, Sendable {
+struct JobCounts: FieldCodable, Equatable, Sendable {
     var running: UInt64 = 0
     /// The number of finished jobs that are still stored.
     var finished: UInt64 = 0
@@ -180,35 +144,24 @@ struct JobCounts: BinaryCodable, Equatable, Sendable {
 
     init() {}
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        running = try reader.varint()
-        finished = try reader.varint()
-        finishedBytes = try reader.varint()
-        tick = try reader.varint()
-        tickTimer = try reader.varint()
-        dropTimer = try reader.varint()
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        for number in [running, finished, finishedBytes, tick, tickTimer, dropTimer] { writer.varint(number) }
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&running, &finished, &finishedBytes)
+        try f.hidden(&tick, &tickTimer, &dropTimer)
     }
 }
 
 /// An entry in the index of finished jobs.
-struct FinishedJob: BinaryCodable, Equatable, Sendable {
+struct FinishedJob: FieldCodable, Equatable, Sendable {
     var job: UInt64
     /// The value of `JobCounts.tick` when the job finished.
     var tick: UInt64
 
     init(job: UInt64, tick: UInt64) { (self.job, self.tick) = (job, tick) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        job = try reader.varint()
-        tick = try reader.varint()
-    }
+    init() { self.init(job: 0, tick: 0) }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(job, tick)
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&job, &tick)
     }
 }
 
@@ -217,7 +170,7 @@ extension JobTimer {
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         switch code {
         case 100:
-            self = .claim(try reader.varint(), part: try reader.number32(), token: try reader.varint())
+            self = .claim(try reader.varint(), part: try reader.next(), token: try reader.varint())
         case 101: self = .backup(try reader.varint())
         case 102: self = .tick
         case 103: self = .drop

@@ -184,23 +184,23 @@ public struct JobRecord: Sendable, Equatable {
         }
     }
 
-    package let id: JobID
+    package internal(set) var id: JobID
     /// The range that was split, or nil if the parts were given as a list.
-    public let range: SplitRange?
+    public internal(set) var range: SplitRange?
     /// The number of parts.
-    public let count: UInt32
+    public internal(set) var count: UInt32
     /// The function that combines the results.
-    public let combination: Combination
+    public internal(set) var combination: Combination
     /// The number of parts that must complete.
-    public let quorum: UInt32
+    public internal(set) var quorum: UInt32
     /// How long a claim lasts without a heartbeat, in milliseconds.
-    public let timeout: Int64
+    public internal(set) var timeout: Int64
     /// The number of milliseconds after which a part may be given to a second worker.
-    public let backupAfter: Int64
+    public internal(set) var backupAfter: Int64
     /// The job fails after this many failed attempts of one part.
-    public let maximumAttempts: UInt32
+    public internal(set) var maximumAttempts: UInt32
     /// The time at which the job started, taken from the leader's timestamp on the log entry.
-    public let createdAt: WallTime
+    public internal(set) var createdAt: WallTime
     /// The job's status.
     public internal(set) var status = Status.running
     /// The time at which the job finished, taken from the leader's timestamp on the log entry.
@@ -262,23 +262,23 @@ public struct ClaimedPart: Sendable, Equatable {
         case payload([UInt8])
     }
 
-    package let job: JobID
+    package internal(set) var job: JobID
     /// The part's zero-based index in the job.
-    public let part: UInt32
+    public internal(set) var part: UInt32
     /// The part's input.
-    public let work: Work
+    public internal(set) var work: Work
     /// The claim's fencing token.
-    public let token: UInt64
+    public internal(set) var token: UInt64
     /// The number of failed attempts.
-    public let failures: UInt32
+    public internal(set) var failures: UInt32
     /// The job fails after this many failed attempts.
-    public let maximumAttempts: UInt32
+    public internal(set) var maximumAttempts: UInt32
     /// Whether another worker has also claimed the part.
-    public let isBackup: Bool
+    public internal(set) var isBackup: Bool
     /// The time, computed from the leader's timestamp, at which the claim expires unless it is extended.
-    public let deadline: WallTime
+    public internal(set) var deadline: WallTime
     /// How long the claim lasts after each heartbeat, in milliseconds.
-    public let timeout: Int64
+    public internal(set) var timeout: Int64
 }
 
 /// The reason that a job command was rejected.

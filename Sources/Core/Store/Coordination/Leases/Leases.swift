@@ -76,7 +76,7 @@ public enum LeaseOutcome: Sendable, Equatable {
     case revoked(keys: Int, holds: Int, revision: Revision)
 }
 
-extension Lease: BinaryCodable {
+extension Lease: FieldCodable {
     private enum Kind: UInt8 {
         case explicit, implicit, lockKey
     }
@@ -84,23 +84,22 @@ extension Lease: BinaryCodable {
     /// A bit in the kind's byte; from level 6.
     private static let expiringFlag: UInt8 = 0x80
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        id = try reader.string()
-        settings = try LeaseSettings(reading: &reader)
-        timer = try reader.varint()
-        grantedRevision = try reader.counter()
-        grantedAt = WallTime(milliseconds: try reader.signed())
-        let byte: UInt8 = try reader.byte()
-        guard let kind = Kind(rawValue: byte & ~Self.expiringFlag) else { throw .malformed }
-        isExpiring = byte & Self.expiringFlag != 0
-        isPrivate = kind != .explicit
-        hasLockKey = kind == .lockKey
+    package init() {
+        self.init(
+            id: "", settings: LeaseSettings(), timer: 0, grantedRevision: .zero,
+            grantedAt: WallTime(milliseconds: 0), isPrivate: false)
     }
 
-    package func encode(into writer: inout ByteWriter) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id, &settings, &timer)
+        try f.hidden(&grantedRevision, &grantedAt)
         let kind: Kind = hasLockKey ? .lockKey : isPrivate ? .implicit : .explicit
-        let byte: UInt8 = isExpiring ? kind.rawValue | Self.expiringFlag : kind.rawValue
-        writer.values(id, settings, timer, grantedRevision, grantedAt.milliseconds, byte)
+        var byte: UInt8 = isExpiring ? kind.rawValue | Self.expiringFlag : kind.rawValue
+        try f.hidden(&byte)
+        let stored: Kind? = Kind(rawValue: byte & ~Self.expiringFlag)
+        try f.check(stored != nil)
+        isExpiring = byte & Self.expiringFlag != 0
+        (isPrivate, hasLockKey) = (stored != .explicit, stored == .lockKey)
     }
 }
 
@@ -227,19 +226,14 @@ extension Coordination {
 
 // MARK: - Binary encoding
 
-extension LeaseSettings: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        id = try reader.next()
-        timeToLive = try reader.signed()
-        guard let end = EndAction(rawValue: try reader.byte()) else { throw .malformed }
-        self.end = end
-        lockDelay = try reader.signed()
-        name = try reader.string()
-        meta = try reader.string()
-        guard timeToLive > 0, lockDelay >= 0, id.map(Limits.isValidLeaseID) ?? true else { throw .malformed }
-    }
+extension LeaseSettings.EndAction: BinaryCodable {}
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(id, timeToLive, end.rawValue, lockDelay, name, meta)
+extension LeaseSettings: FieldCodable {
+    package init() { self.init(timeToLive: 0) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id, &timeToLive, &end)
+        try f.hidden(&lockDelay, &name, &meta)
+        try f.check(timeToLive > 0 && lockDelay >= 0 && id.map(Limits.isValidLeaseID) ?? true)
     }
 }

@@ -60,13 +60,11 @@ extension Keyspace {
 
 // MARK: - Binary encoding
 
-extension Fence: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(lock, token)
-    }
+extension Fence: FieldCodable {
+    package init() { self.init(LockID(), token: 0) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        self.init(try LockID(reading: &reader), token: try reader.varint())
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&lock, &token)
     }
 }
 

@@ -3,186 +3,92 @@ package import Primitives
 // The binary encodings of lock commands, rows and outcomes. A lock id is encoded as its kind followed by its
 // name.
 
-extension LockID: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(kind.rawValue, name)
-    }
+extension LockID: FieldCodable {
+    package init() { self.init(.lock, "") }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        guard let kind = LockKind(rawValue: try reader.byte()) else { throw .malformed }
-        self.init(kind, try reader.string())
-        guard Limits.isValidName(name) else { throw .malformed }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&kind, &name)
+        try f.check(Limits.isValidName(name))
     }
 }
 
+extension LockKind: BinaryCodable {}
 extension LockMode: StringEnumValue {}
-
-extension ByteReader {
-    fileprivate mutating func text(upTo limit: Int) throws(ByteReaderError) -> String {
-        let text = try string()
-        guard text.utf8.count <= limit else { throw .malformed }
-        return text
-    }
-
-    fileprivate mutating func optionalText() throws(ByteReaderError) -> String? {
-        try bool() ? try string() : nil
-    }
-
-    fileprivate mutating func request() throws(ByteReaderError) -> RequestID {
-        RequestID(high: try fixed(), low: try fixed())
-    }
-
-    fileprivate mutating func time() throws(ByteReaderError) -> WallTime {
-        WallTime(milliseconds: try signed())
-    }
-}
-
-extension ByteWriter {
-    fileprivate mutating func optional(text: String?) {
-        bool(text != nil)
-        if let text { string(text) }
-    }
-
-    fileprivate mutating func request(_ request: RequestID) {
-        fixed(request.high)
-        fixed(request.low)
-    }
-}
 
 // MARK: - Commands
 
-extension LockRequest: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        lock.encode(into: &writer)
-        writer.string(owner)
-        writer.byte(mode.rawValue)
-        writer.varint(permits)
-        writer.varint(priority)
-        writer.string(value)
-        writer.optional(text: lease)
-        writer.signed(timeToLive)
-        writer.signed(wait)
-    }
+extension LockRequest: FieldCodable {
+    package init() { self.init(LockID()) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        self.init(try LockID(reading: &reader))
-        owner = try reader.text(upTo: Limits.nameBytes)
-        mode = try LockMode(reading: &reader)
-        permits = try reader.varint()
-        priority = try reader.varint()
-        value = try reader.text(upTo: Limits.lockValueBytes)
-        lease = try reader.optionalText()
-        timeToLive = try reader.signed()
-        wait = try reader.signed()
-        let kind = lock.kind
-        guard timeToLive > 0, wait >= 0, (1...Limits.semaphorePermits).contains(permits),
-            kind == .semaphore || permits == 1, kind == .election || priority == 0 && value.isEmpty,
-            kind == .lock || mode == .write
-        else { throw .malformed }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&lock, &owner, &mode)
+        try f.hidden(&permits, &priority, &value)
+        try f.hidden(&lease, &timeToLive, &wait)
+        try f.check(owner.utf8.count <= Limits.nameBytes && value.utf8.count <= Limits.lockValueBytes)
+        try f.check(timeToLive > 0 && wait >= 0 && (1...Limits.semaphorePermits).contains(permits))
+        try f.check(lock.kind == .semaphore || permits == 1)
+        try f.check(lock.kind == .election || priority == 0 && value.isEmpty)
+        try f.check(lock.kind == .lock || mode == .write)
     }
 }
 
 // MARK: - Rows
 
 extension LockRow {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(permits, held, holders, waiters, isExclusive, delay, delayedMode.rawValue)
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        permits = try reader.varint()
-        held = try reader.varint()
-        holders = try reader.varint()
-        waiters = try reader.varint()
-        isExclusive = try reader.bool()
-        delay = try reader.varint()
-        delayedMode = try LockMode(reading: &reader)
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&permits, &held, &holders, &waiters)
+        try f.hidden(&isExclusive, &delay, &delayedMode)
     }
 }
 
 extension LockHolderRow {
-    package func encode(into writer: inout ByteWriter) {
-        writer.request(request)
-        writer.string(owner)
-        writer.byte(mode.rawValue)
-        writer.varint(permits)
-        writer.string(value)
-        writer.string(lease)
-        writer.signed(since.milliseconds)
-        writer.counter(revision)
+    init() {
+        self.init(
+            request: RequestID(high: 0, low: 0), owner: "", mode: .write, permits: 0, value: "", lease: "",
+            since: WallTime(milliseconds: 0), revision: .zero)
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        request = try reader.request()
-        owner = try reader.string()
-        mode = try LockMode(reading: &reader)
-        permits = try reader.varint()
-        value = try reader.string()
-        lease = try reader.string()
-        since = try reader.time()
-        revision = try reader.counter()
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&request, &owner, &mode, &permits)
+        try f.hidden(&value, &lease, &since, &revision)
     }
 }
 
 extension LockWaiterRow {
-    package func encode(into writer: inout ByteWriter) {
-        writer.request(request)
-        writer.string(owner)
-        writer.byte(mode.rawValue)
-        writer.varint(permits)
-        writer.string(value)
-        writer.optional(text: lease)
-        writer.signed(timeToLive)
-        writer.varint(timer)
-        writer.signed(since.milliseconds)
+    init() {
+        self.init(
+            request: RequestID(high: 0, low: 0), owner: "", mode: .write, permits: 0, value: "",
+            timeToLive: 0, timer: 0, since: WallTime(milliseconds: 0))
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        request = try reader.request()
-        owner = try reader.string()
-        mode = try LockMode(reading: &reader)
-        permits = try reader.varint()
-        value = try reader.string()
-        lease = try reader.optionalText()
-        timeToLive = try reader.signed()
-        timer = try reader.varint()
-        since = try reader.time()
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&request, &owner, &mode)
+        try f.hidden(&permits, &value, &lease)
+        try f.hidden(&timeToLive, &timer, &since)
     }
 }
 
 // MARK: - Outcomes
 
-extension LockGrant: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(
-            lock, token, owner, mode.rawValue, permits, value, lease, since.milliseconds, revision, available
-        )
+extension LockGrant: FieldCodable {
+    package init() {
+        self.init(
+            lock: LockID(), token: 0, owner: "", mode: .write, permits: 0, value: "", lease: Lease(),
+            since: WallTime(milliseconds: 0), revision: .zero, available: 0)
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        lock = try LockID(reading: &reader)
-        token = try reader.varint()
-        owner = try reader.string()
-        mode = try LockMode(reading: &reader)
-        permits = try reader.varint()
-        value = try reader.string()
-        lease = try Lease(reading: &reader)
-        since = try reader.time()
-        revision = try reader.counter()
-        available = try reader.varint()
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&lock, &token, &owner, &mode)
+        try f.hidden(&permits, &value, &lease, &since)
+        try f.hidden(&revision, &available)
     }
 }
 
-extension LockConflict: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(lock, holder, position, available)
-    }
+extension LockConflict: FieldCodable {
+    package init() { self.init(lock: LockID(), holder: nil, position: 0, available: 0) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        lock = try LockID(reading: &reader)
-        holder = try reader.next()
-        position = try reader.count()
-        available = try reader.varint()
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&lock, &holder, &position, &available)
     }
 }
 
@@ -202,16 +108,15 @@ extension LockOutcome: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .granted(try LockGrant(reading: &reader))
-        case 2: self = .waiting(position: try reader.count())
-        case 3: self = .waitFailed(try LockRejection(reading: &reader))
-        case 4: self = .released(try reader.bool())
-        case 5: self = .renewed(try LockGrant(reading: &reader))
-        case 6: self = .proclaimed(try LockGrant(reading: &reader))
+        case 1: self = .granted(try reader.next())
+        case 2: self = .waiting(position: try reader.next())
+        case 3: self = .waitFailed(try reader.next())
+        case 4: self = .released(try reader.next())
+        case 5: self = .renewed(try reader.next())
+        case 6: self = .proclaimed(try reader.next())
         case 7:
-            self = .configured(
-                permits: try reader.varint(), held: try reader.varint(), isNew: try reader.bool())
-        case 8: self = .cleared(holders: try reader.count(), waiters: try reader.count())
+            self = .configured(permits: try reader.next(), held: try reader.next(), isNew: try reader.next())
+        case 8: self = .cleared(holders: try reader.next(), waiters: try reader.next())
         default: throw .malformed
         }
     }
@@ -238,20 +143,20 @@ extension LockRejection: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .held(try LockConflict(reading: &reader))
-        case 2: self = .notHolder(try LockID(reading: &reader), token: try reader.varint())
-        case 3: self = .notFound(try LockID(reading: &reader))
-        case 4: self = .tooManyWaiters(try LockID(reading: &reader))
+        case 1: self = .held(try reader.next())
+        case 2: self = .notHolder(try reader.next(), token: try reader.next())
+        case 3: self = .notFound(try reader.next())
+        case 4: self = .tooManyWaiters(try reader.next())
         case 5:
             self = .tooManyPermits(
-                try LockID(reading: &reader), requested: try reader.varint(), permits: try reader.varint())
-        case 6: self = .leaseEnded(try LockID(reading: &reader), lease: try reader.string())
-        case 7: self = .delayedKey([UInt8](try reader.sized()), try RestoreDelay(reading: &reader))
+                try reader.next(), requested: try reader.next(), permits: try reader.next())
+        case 6: self = .leaseEnded(try reader.next(), lease: try reader.next())
+        case 7: self = .delayedKey(try reader.next(), try reader.next())
         case 8:
-            var conflict: LockConflict = try LockConflict(reading: &reader)
+            var conflict: LockConflict = try reader.next()
             conflict.restoreDelay = try RestoreDelay(reading: &reader)
             self = .held(conflict)
-        case 180: self = .waiterExpired(try LockID(reading: &reader))
+        case 180: self = .waiterExpired(try reader.next())
         default: throw .malformed
         }
     }

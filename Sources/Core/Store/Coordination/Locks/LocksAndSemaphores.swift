@@ -78,25 +78,25 @@ public struct LockRequest: Sendable, Equatable {
 
 /// Describes one client's possession of a lock, election or semaphore.
 public struct LockGrant: Sendable, Equatable {
-    package let lock: LockID
+    package internal(set) var lock: LockID
     /// The fencing token.
-    public let token: UInt64
+    public internal(set) var token: UInt64
     /// The holder's name.
-    public let owner: String
+    public internal(set) var owner: String
     /// The lock mode.
-    public let mode: LockMode
+    public internal(set) var mode: LockMode
     /// The number of permits held.
-    public let permits: UInt64
+    public internal(set) var permits: UInt64
     /// For an election, the value that its leader publishes.
-    public let value: String
+    public internal(set) var value: String
     /// The lease under which the lock is held.
-    public let lease: Lease
+    public internal(set) var lease: Lease
     /// The time at which the lock was granted, taken from the leader's timestamp on the log entry.
-    public let since: WallTime
+    public internal(set) var since: WallTime
     /// The store's revision at the time of the grant.
-    public let revision: Revision
+    public internal(set) var revision: Revision
     /// The number of free permits of the semaphore.
-    public let available: UInt64
+    public internal(set) var available: UInt64
     /// The authenticated holder. Only reads look it up, so it is neither stored nor compared.
     package var user: String?
 
@@ -151,20 +151,20 @@ public enum LockRejection: Sendable, Equatable {
 
 /// Describes why a lock could not be acquired.
 public struct LockConflict: Sendable, Equatable {
-    package let lock: LockID
+    package internal(set) var lock: LockID
     /// The oldest holder, or nil if there is none.
-    public let holder: LockGrant?
+    public internal(set) var holder: LockGrant?
     /// The 1-based queue position that the request had or would have had.
-    public let position: Int
+    public internal(set) var position: Int
     /// The number of free permits of the semaphore.
-    public let available: UInt64
+    public internal(set) var available: UInt64
     package var restoreDelay: RestoreDelay?
 }
 
 // MARK: - Rows
 
 /// The row of a semaphore, or of a lock or election that is in use.
-struct LockRow: BinaryCodable, Equatable {
+struct LockRow: FieldCodable, Equatable {
     /// A semaphore's total permits, or 0 for other kinds.
     var permits: UInt64 = 0
     /// The total permits of all holders.
@@ -197,7 +197,7 @@ struct LockRow: BinaryCodable, Equatable {
 }
 
 /// The row of a lock's holder.
-struct LockHolderRow: BinaryCodable, Equatable {
+struct LockHolderRow: FieldCodable, Equatable {
     var request: RequestID
     var owner: String
     var mode: LockMode
@@ -209,7 +209,7 @@ struct LockHolderRow: BinaryCodable, Equatable {
 }
 
 /// The row of a lock's waiter.
-struct LockWaiterRow: BinaryCodable, Equatable {
+struct LockWaiterRow: FieldCodable, Equatable {
     var request: RequestID
     var owner: String
     var mode: LockMode

@@ -6,7 +6,7 @@ public import Primitives
 /// A registered client process.
 public struct Participant: Sendable, Equatable {
     /// The name, which is unique among the registered participants.
-    public let name: String
+    public internal(set) var name: String
     /// The lease that keeps the registration alive.
     public internal(set) var lease: String
     /// The name of the participant's home node, to which links deliver its messages. It is the node
@@ -75,16 +75,11 @@ extension RowKey {
 
 // MARK: - Binary encoding
 
-extension Participant: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        name = try reader.string()
-        lease = try reader.string()
-        home = try reader.string()
-        registeredAt = WallTime(milliseconds: try reader.signed())
-    }
+extension Participant: FieldCodable {
+    package init() { self.init(name: "", lease: "", home: "", registeredAt: WallTime(milliseconds: 0)) }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(name, lease, home, registeredAt.milliseconds)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name, &lease, &home, &registeredAt)
     }
 }
 
@@ -93,25 +88,17 @@ extension ParticipantOutcome: BinaryCodable {
         switch self {
         case .registered(let participant, let lease, let isNew): writer.tagged(1, participant, lease, isNew)
         case .removed(let name): writer.tagged(2, name)
-        case .sent(let deliveries):
-            writer.byte(3)
-            writer.varint(UInt64(deliveries.count))
-            for delivery in deliveries { delivery.encode(into: &writer) }
+        case .sent(let deliveries): writer.tagged(3, deliveries)
         case .consumed(let count): writer.tagged(4, count)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1:
-            self = .registered(
-                try Participant(reading: &reader), try Lease(reading: &reader), isNew: try reader.bool())
-        case 2: self = .removed(try reader.string())
-        case 3:
-            var deliveries: [LoggedDelivery] = []
-            for _ in 0..<(try reader.count()) { deliveries.append(try LoggedDelivery(reading: &reader)) }
-            self = .sent(deliveries)
-        case 4: self = .consumed(try reader.count())
+        case 1: self = .registered(try reader.next(), try reader.next(), isNew: try reader.next())
+        case 2: self = .removed(try reader.next())
+        case 3: self = .sent(try reader.next())
+        case 4: self = .consumed(try reader.next())
         default: throw .malformed
         }
     }
@@ -136,9 +123,9 @@ extension ParticipantRejection: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .notFound(try reader.string())
-        case 3: self = .inboxFull(try reader.string())
-        case 2: self = .tooMany(try reader.count())
+        case 1: self = .notFound(try reader.next())
+        case 3: self = .inboxFull(try reader.next())
+        case 2: self = .tooMany(try reader.next())
         default: throw .malformed
         }
     }

@@ -88,7 +88,7 @@ extension LoggedDelivery: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .stored(try reader.varint())
+        case 1: self = .stored(try reader.next())
         case 2: self = .unknown
         case 3: self = .inboxFull
         default: throw .malformed

@@ -286,10 +286,13 @@ extension Schedule: BinaryCodable {
 }
 
 /// The timer that all schedules share.
-private struct ScheduleTimer: BinaryCodable {
+private struct ScheduleTimer: FieldCodable {
     var number: UInt64
 
     init(number: UInt64) { self.number = number }
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) { number = try reader.varint() }
-    package func encode(into writer: inout ByteWriter) { writer.varint(number) }
+    init() { self.init(number: 0) }
+
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&number)
+    }
 }

@@ -13,14 +13,9 @@ package struct TaskBackoff: Sendable, Equatable {
     }
 }
 
-extension TaskBackoff: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        initial = try reader.milliseconds(from: 1)
-        maximum = try reader.milliseconds(from: 1)
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        writer.signed(initial)
-        writer.signed(maximum)
+extension TaskBackoff: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&initial, &maximum)
+        try f.check(min(initial, maximum) >= 1 && max(initial, maximum) <= Limits.queueMilliseconds)
     }
 }

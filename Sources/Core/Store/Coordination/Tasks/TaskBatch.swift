@@ -76,11 +76,11 @@ extension Limits {
 
 /// The result of adding one task.
 public struct AddedTask: Sendable, Equatable {
-    package let id: TaskID
+    package internal(set) var id: TaskID
     /// The task's state.
-    public let state: TaskState
+    public internal(set) var state: TaskState
     /// False if a task with the same dedupe id already existed.
-    public let isNew: Bool
+    public internal(set) var isNew: Bool
 }
 
 // MARK: - Binary encoding
@@ -113,14 +113,10 @@ extension TaskBatch: BinaryCodable {
     }
 }
 
-extension AddedTask: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        id = try TaskID(reading: &reader)
-        state = try TaskState(reading: &reader)
-        isNew = try reader.bool()
-    }
+extension AddedTask: FieldCodable {
+    package init() { self.init(id: TaskID(0), state: .ready, isNew: false) }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(id, state, isNew)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id, &state, &isNew)
     }
 }

@@ -4,13 +4,13 @@ package import Primitives
 public struct TaskCursor: Sendable, Equatable, CustomStringConvertible {
     var after: UInt64
     /// Excludes the tasks that are added or fail meanwhile, so that the operation ends.
-    let before: UInt64
+    var before: UInt64
 
     /// The cursor as text.
     public var description: String { "\(after)-\(before)" }
 }
 
-extension TaskCursor: BinaryCodable {
+extension TaskCursor: FieldCodable {
     package init?(_ text: String) {
         let parts: [Substring] = text.split(separator: "-")
         guard parts.count == 2, let after = UInt64(parts[0]), let before = UInt64(parts[1]) else {
@@ -19,9 +19,9 @@ extension TaskCursor: BinaryCodable {
         self.init(after: after, before: before)
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        self.init(after: try reader.varint(), before: try reader.varint())
-    }
+    package init() { self.init(after: 0, before: 0) }
 
-    package func encode(into writer: inout ByteWriter) { writer.values(after, before) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&after, &before)
+    }
 }

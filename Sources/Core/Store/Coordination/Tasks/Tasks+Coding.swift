@@ -16,8 +16,8 @@ extension NewTask: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         kind = try reader.name()
-        payload = [UInt8](try reader.sized())
-        labels = try reader.names(Limits.taskLabels)
+        payload = try reader.next()
+        try reader.sortedNames("labels", &labels, maxCount: Limits.taskLabels)
         priority = try reader.byte()
         let tag: UInt8 = try reader.byte()
         switch tag & ~(Self.timeLimitFlag | Self.backoffFlag | Self.traceFlag) {
@@ -25,14 +25,15 @@ extension NewTask: BinaryCodable {
         case 2: start = .at(WallTime(milliseconds: try reader.signed()))
         default: throw .malformed
         }
-        after = try reader.taskIDs()
-        maximumAttempts = try reader.number32()
+        after = try reader.next()
+        maximumAttempts = try reader.next()
         timeout = try reader.milliseconds(from: 1)
         dedupe = try reader.next()
         if tag & Self.timeLimitFlag != 0 { timeLimit = try reader.milliseconds(from: 1) }
         if tag & Self.backoffFlag != 0 { backoff = try TaskBackoff(reading: &reader) }
         if tag & Self.traceFlag != 0 { traceparent = try reader.name() }
-        guard payload.count <= Limits.taskPayloadBytes, 1...Limits.taskAttempts ~= maximumAttempts,
+        guard areValidDependencies(after), payload.count <= Limits.taskPayloadBytes,
+            1...Limits.taskAttempts ~= maximumAttempts,
             dedupe.map(Limits.isValidDedupeID) ?? true
         else { throw .malformed }
         if case .at(let time) = start, time.milliseconds < 0 { throw .malformed }
@@ -53,7 +54,7 @@ extension NewTask: BinaryCodable {
         writer.list(after) { $0.encode(into: &$1) }
         writer.varint(UInt64(maximumAttempts))
         writer.signed(timeout)
-        writer.optional(dedupe) { $1.string($0) }
+        dedupe.encode(into: &writer)
         if let timeLimit { writer.signed(timeLimit) }
         backoff?.encode(into: &writer)
         if let traceparent { writer.string(traceparent) }
@@ -71,89 +72,37 @@ extension FieldVisitor {
     }
 }
 
-extension ByteReader {
-    /// Reads a list of names, which must be sorted and unique.
-    fileprivate mutating func names(_ maximum: Int) throws(ByteReaderError) -> [String] {
-        var names: [String] = []
-        try sortedNames("labels", &names, maxCount: maximum)
-        return names
-    }
-
-    /// Reads a list of task ids, which must be sorted and unique.
-    fileprivate mutating func taskIDs() throws(ByteReaderError) -> [TaskID] {
-        let count = try count()
-        guard count <= Limits.taskDependencies else { throw .malformed }
-        var ids: [TaskID] = []
-        for _ in 0..<count {
-            let id = try TaskID(reading: &self)
-            if let last = ids.last, last >= id { throw .malformed }
-            ids.append(id)
-        }
-        return ids
-    }
-
-    mutating func number32() throws(ByteReaderError) -> UInt32 {
-        guard let number = UInt32(exactly: try varint()) else { throw .malformed }
-        return number
-    }
+private func areValidDependencies(_ ids: [TaskID]) -> Bool {
+    ids.count <= Limits.taskDependencies && zip(ids, ids.dropFirst()).allSatisfy { $0 < $1 }
 }
 
 // MARK: - Rows
 
-extension TaskRecord: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        id = try TaskID(reading: &reader)
-        kind = try reader.string()
-        labels = try reader.names(Limits.taskLabels)
-        priority = try reader.byte()
-        maximumAttempts = try reader.number32()
-        timeout = try reader.signed()
-        after = try reader.taskIDs()
-        dedupe = try reader.next()
-        createdAt = WallTime(milliseconds: try reader.signed())
-        due = WallTime(milliseconds: try reader.signed())
-        status = try Status(reading: &reader)
-        attempts = try reader.number32()
-        finishedAt = try reader.bool() ? WallTime(milliseconds: try reader.signed()) : nil
-        lane = try reader.varint()
-        lastToken = try reader.varint()
-        parts = TaskParts(rawValue: try reader.byte())
-        guard !reader.isAtEnd else { return }
-        timeLimit = try reader.next()
-        limitTimer = try reader.varint()
-        retryableEntry = try reader.varint()
-        guard !reader.isAtEnd else { return }
-        backoff = try reader.next()
-        hasLostWorker = try reader.bool()
-        guard !reader.isAtEnd else { return }
-        isProvisional = try reader.bool()
-        lostProvisionalClaims = try reader.byte()
+extension TaskParts: BinaryCodable {}
+
+extension TaskRecord: FieldCodable {
+    package init() {
+        self.init(
+            id: TaskID(0), kind: "", labels: [], priority: 0, maximumAttempts: 0, timeout: 0, after: [],
+            dedupe: nil, createdAt: WallTime(milliseconds: 0), due: WallTime(milliseconds: 0), status: .ready,
+            lane: 0)
     }
 
-    package func encode(into writer: inout ByteWriter) {
-        id.encode(into: &writer)
-        writer.string(kind)
-        writer.list(labels) { $1.string($0) }
-        writer.byte(priority)
-        writer.varint(UInt64(maximumAttempts))
-        writer.signed(timeout)
-        writer.list(after) { $0.encode(into: &$1) }
-        writer.optional(dedupe) { $1.string($0) }
-        writer.signed(createdAt.milliseconds)
-        writer.signed(due.milliseconds)
-        status.encode(into: &writer)
-        writer.varint(UInt64(attempts))
-        writer.optional(finishedAt) { $1.signed($0.milliseconds) }
-        writer.varint(lane)
-        writer.varint(lastToken)
-        writer.byte(parts.rawValue)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id, &kind)
+        try f.sortedNames("labels", &labels, maxCount: Limits.taskLabels)
+        try f.hidden(&priority, &maximumAttempts, &timeout, &after)
+        try f.check(areValidDependencies(after))
+        try f.hidden(&dedupe, &createdAt, &due, &status)
+        try f.hidden(&attempts, &finishedAt, &lane, &lastToken)
+        try f.hidden(&parts)
         let hasFailureFields: Bool = backoff != nil || hasLostWorker
-        guard timeLimit != nil || retryableEntry != 0 || hasFailureFields else { return }
-        writer.values(timeLimit, limitTimer, retryableEntry)
-        if hasFailureFields { writer.values(backoff, hasLostWorker) }
-        guard hasLostWorker, isProvisional || lostProvisionalClaims > 0 else { return }
-        writer.values(isProvisional)
-        writer.byte(lostProvisionalClaims)
+        guard f.continues(if: timeLimit != nil || retryableEntry != 0 || hasFailureFields) else { return }
+        try f.hidden(&timeLimit, &limitTimer, &retryableEntry)
+        guard f.continues(if: hasFailureFields) else { return }
+        try f.hidden(&backoff, &hasLostWorker)
+        guard f.continues(if: hasLostWorker && (isProvisional || lostProvisionalClaims > 0)) else { return }
+        try f.hidden(&isProvisional, &lostProvisionalClaims)
     }
 }
 
@@ -161,17 +110,16 @@ extension TaskRecord.Status: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         let tag: UInt8 = try reader.byte()
         switch tag {
-        case 1: self = .waiting(timer: try reader.varint(), blockers: try reader.number32())
+        case 1: self = .waiting(timer: try reader.next(), blockers: try reader.next())
         case 2: self = .ready
         case 3, 185:
             self = .claimed(
                 TaskClaim(
-                    token: try reader.varint(), worker: try reader.string(),
-                    deadline: WallTime(milliseconds: try reader.signed()), timer: try reader.varint(),
-                    isRegistered: try reader.bool(),
-                    request: try RequestID(reading: &reader), isRevoked: tag == 185))
+                    token: try reader.next(), worker: try reader.next(), deadline: try reader.next(),
+                    timer: try reader.next(), isRegistered: try reader.next(), request: try reader.next(),
+                    isRevoked: tag == 185))
         case 4: self = .completed
-        case 5: self = .failed(try TaskFailure(reading: &reader))
+        case 5: self = .failed(try reader.next())
         case 6: self = .cancelled
         default: throw .malformed
         }
@@ -198,7 +146,7 @@ extension TaskFailure: BinaryCodable {
         case 1: self = .reported
         case 2: self = .timedOut
         case 3: self = .workerGone
-        case 4: self = .dependency(try TaskID(reading: &reader))
+        case 4: self = .dependency(try reader.next())
         default: throw .malformed
         }
     }
@@ -213,20 +161,18 @@ extension TaskFailure: BinaryCodable {
     }
 }
 
-extension TaskLane: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        number = try reader.varint()
-        labels = try reader.names(Limits.taskLabels)
-        count = try reader.varint()
-    }
+extension TaskLane: FieldCodable {
+    init() { self.init(number: 0, labels: []) }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(number, labels, count)
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&number)
+        try f.sortedNames("labels", &labels, maxCount: Limits.taskLabels)
+        try f.hidden(&count)
     }
 }
 
 /// An entry in the index of finished tasks.
-struct FinishedTask: BinaryCodable, Equatable, Sendable {
+struct FinishedTask: FieldCodable, Equatable, Sendable {
     var task: UInt64
     /// The value of `TaskCounts.tick` when the task finished.
     var tick: UInt64
@@ -237,45 +183,30 @@ struct FinishedTask: BinaryCodable, Equatable, Sendable {
         (self.task, self.tick, self.bytes) = (task, tick, bytes)
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        task = try reader.varint()
-        tick = try reader.varint()
-        bytes = try reader.varint()
-    }
+    init() { self.init(task: 0, tick: 0, bytes: 0) }
 
-    package func encode(into writer: inout ByteWriter) {
-        for number in [task, tick, bytes] { writer.varint(number) }
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&task, &tick, &bytes)
     }
 }
 
-extension TaskCounts: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        for index in 0..<TaskState.allCases.count { counts[index] = try reader.varint() }
-        finishedBytes = try reader.varint()
-        tick = try reader.varint()
-        tickTimer = try reader.varint()
-        dropTimer = try reader.varint()
-        if !reader.isAtEnd { retryableBytes = try reader.varint() }
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        for index in 0..<TaskState.allCases.count { writer.varint(counts[index]) }
-        for number in [finishedBytes, tick, tickTimer, dropTimer] { writer.varint(number) }
-        if retryableBytes > 0 { writer.varint(retryableBytes) }
+extension TaskCounts: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        for index in 0..<TaskState.allCases.count { try f.hidden(&counts[index]) }
+        try f.hidden(&finishedBytes, &tick, &tickTimer, &dropTimer)
+        if f.continues(if: retryableBytes > 0) { try f.hidden(&retryableBytes) }
     }
 }
 
-extension Worker: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        name = try reader.string()
-        lease = try reader.string()
-        capacity = try reader.count()
-        labels = try reader.names(Limits.taskLabels)
-        registeredAt = WallTime(milliseconds: try reader.signed())
+extension Worker: FieldCodable {
+    package init() {
+        self.init(name: "", lease: "", capacity: 0, labels: [], registeredAt: WallTime(milliseconds: 0))
     }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(name, lease, capacity, labels, registeredAt.milliseconds)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name, &lease, &capacity)
+        try f.sortedNames("labels", &labels, maxCount: Limits.taskLabels)
+        try f.hidden(&registeredAt)
     }
 }
 

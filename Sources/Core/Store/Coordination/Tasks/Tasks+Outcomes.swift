@@ -35,24 +35,15 @@ extension TaskOutcome: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         let tag: UInt8 = try reader.byte()
         switch tag {
-        case 1:
-            self = .added(
-                try TaskID(reading: &reader), try TaskState(reading: &reader), isNew: try reader.bool())
-        case 2:
-            var tasks: [ClaimedTask] = []
-            for _ in 0..<(try reader.count()) { tasks.append(try ClaimedTask(reading: &reader)) }
-            self = .claimed(tasks)
-        case 3:
-            self = .extended(
-                try TaskID(reading: &reader), deadline: WallTime(milliseconds: try reader.signed()))
-        case 4: self = .completed(try TaskID(reading: &reader))
-        case 5:
-            self = .failed(
-                try TaskID(reading: &reader), retryAfter: try reader.next())
-        case 6: self = .released(try TaskID(reading: &reader))
-        case 7: self = .cancelled(try TaskID(reading: &reader))
-        case 8: self = .registered(try Worker(reading: &reader), isNew: try reader.bool())
-        case 9: self = .removed(try reader.string(), claims: try reader.count())
+        case 1: self = .added(try reader.next(), try reader.next(), isNew: try reader.next())
+        case 2: self = .claimed(try reader.next())
+        case 3: self = .extended(try reader.next(), deadline: try reader.next())
+        case 4: self = .completed(try reader.next())
+        case 5: self = .failed(try reader.next(), retryAfter: try reader.next())
+        case 6: self = .released(try reader.next())
+        case 7: self = .cancelled(try reader.next())
+        case 8: self = .registered(try reader.next(), isNew: try reader.next())
+        case 9: self = .removed(try reader.next(), claims: try reader.next())
         case 10: self = .requeued(try reader.next(), try reader.next())
         case 11:
             var tasks: [ClaimedTask] = try reader.next()
@@ -60,22 +51,19 @@ extension TaskOutcome: BinaryCodable {
             self = .claimed(tasks)
         case 12:
             self = .requeuedMany(
-                count: try reader.count(), skipped: try reader.count(), next: try reader.next())
+                count: try reader.next(), skipped: try reader.next(), next: try reader.next())
         case 13, 15:
             var tasks: [ClaimedTask] = try reader.next()
             for index in tasks.indices {
                 tasks[index].timeLimit = try reader.next()
-                tasks[index].needsIsolation = try reader.bool()
+                tasks[index].needsIsolation = try reader.next()
                 if tag == 15 { tasks[index].traceparent = try reader.next() }
             }
             self = .claimed(tasks)
-        case 14: self = .cancelledMany(count: try reader.count(), next: try reader.next())
-        case 20:
-            var tasks: [AddedTask] = []
-            for _ in 0..<(try reader.count()) { tasks.append(try AddedTask(reading: &reader)) }
-            self = .addedMany(tasks)
-        case 21: self = .scheduled(try Schedule(reading: &reader), isNew: try reader.bool())
-        case 22: self = .unscheduled(try reader.string())
+        case 14: self = .cancelledMany(count: try reader.next(), next: try reader.next())
+        case 20: self = .addedMany(try reader.next())
+        case 21: self = .scheduled(try reader.next(), isNew: try reader.next())
+        case 22: self = .unscheduled(try reader.next())
         default: throw .malformed
         }
     }
@@ -91,20 +79,16 @@ extension TaskState: BinaryCodable {
     }
 }
 
-extension ClaimedTask: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(id, kind, payload, attempt, maximumAttempts, token, deadline.milliseconds, timeout)
+extension ClaimedTask: FieldCodable {
+    package init() {
+        self.init(
+            id: TaskID(0), kind: "", payload: [], attempt: 0, maximumAttempts: 0, token: 0,
+            deadline: WallTime(milliseconds: 0), timeout: 0)
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        id = try TaskID(reading: &reader)
-        kind = try reader.string()
-        payload = [UInt8](try reader.sized())
-        attempt = try reader.number32()
-        maximumAttempts = try reader.number32()
-        token = try reader.varint()
-        deadline = WallTime(milliseconds: try reader.signed())
-        timeout = try reader.signed()
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id, &kind, &payload, &attempt)
+        try f.hidden(&maximumAttempts, &token, &deadline, &timeout)
     }
 }
 
@@ -141,19 +125,19 @@ extension TaskRejection: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .notFound(try TaskID(reading: &reader))
-        case 2: self = .notHolder(try TaskID(reading: &reader), token: try reader.varint())
-        case 3: self = .finished(try TaskID(reading: &reader), try TaskState(reading: &reader))
-        case 4: self = .unknownDependency(try TaskID(reading: &reader))
+        case 1: self = .notFound(try reader.next())
+        case 2: self = .notHolder(try reader.next(), token: try reader.next())
+        case 3: self = .finished(try reader.next(), try reader.next())
+        case 4: self = .unknownDependency(try reader.next())
         case 5: self = .startTooLate
-        case 6: self = .tooMany(try reader.count())
-        case 7: self = .tooManyLanes(try reader.count())
-        case 8: self = .workerNotFound(try reader.string())
-        case 9: self = .tooManyWorkers(try reader.count())
+        case 6: self = .tooMany(try reader.next())
+        case 7: self = .tooManyLanes(try reader.next())
+        case 8: self = .workerNotFound(try reader.next())
+        case 9: self = .tooManyWorkers(try reader.next())
         case 10: self = .notRetryable(try reader.next(), try reader.next())
         case 11: self = .unmetDependency(try reader.next(), dependency: try reader.next(), try reader.next())
-        case 20: self = .scheduleNotFound(try reader.string())
-        case 21: self = .tooManySchedules(try reader.count())
+        case 20: self = .scheduleNotFound(try reader.next())
+        case 21: self = .tooManySchedules(try reader.next())
         case 22: self = .neverFires
         case 190: self = .superseded(try reader.next(), by: try reader.next())
         default: throw .malformed

@@ -123,23 +123,23 @@ public struct TaskRecord: Sendable, Equatable {
         case cancelled
     }
 
-    package let id: TaskID
+    package internal(set) var id: TaskID
     /// The kind of work.
-    public let kind: String
+    public internal(set) var kind: String
     /// The labels that a worker must have.
-    public let labels: [String]
+    public internal(set) var labels: [String]
     /// Tasks with a higher priority are claimed first.
-    public let priority: UInt8
+    public internal(set) var priority: UInt8
     /// The task fails after this many attempts.
-    public let maximumAttempts: UInt32
+    public internal(set) var maximumAttempts: UInt32
     /// How long a claim lasts without a heartbeat, in milliseconds.
-    public let timeout: Int64
+    public internal(set) var timeout: Int64
     /// The task's dependencies.
-    public let after: [TaskID]
+    public internal(set) var after: [TaskID]
     /// The id that detects duplicates of the task.
-    public let dedupe: String?
+    public internal(set) var dedupe: String?
     /// The time at which the task was added, taken from the leader's timestamp on the log entry.
-    public let createdAt: WallTime
+    public internal(set) var createdAt: WallTime
     /// The earliest time at which the task can be claimed, by the leader timestamps in the log. It also
     /// orders tasks of equal priority.
     public internal(set) var due: WallTime
@@ -187,7 +187,7 @@ public struct TaskRecord: Sendable, Equatable {
 /// A registered worker.
 public struct Worker: Sendable, Equatable {
     /// The worker's name.
-    public let name: String
+    public internal(set) var name: String
     /// The lease that keeps the registration alive.
     public internal(set) var lease: String
     /// The maximum number of tasks that the worker can hold at a time.
@@ -195,7 +195,7 @@ public struct Worker: Sendable, Equatable {
     /// The worker's capabilities, sorted and unique.
     public internal(set) var labels: [String]
     /// The time of the registration, taken from the leader's timestamp on the log entry.
-    public let registeredAt: WallTime
+    public internal(set) var registeredAt: WallTime
 
     /// Whether the worker is only listed: its registration neither restricts nor ends any claim.
     public var isPassive: Bool { capacity == Self.passiveCapacity }
@@ -238,21 +238,21 @@ public enum TaskOutcome: Sendable, Equatable {
 
 /// A task as it is returned to the worker that claimed it.
 public struct ClaimedTask: Sendable, Equatable {
-    package let id: TaskID
+    package internal(set) var id: TaskID
     /// The kind of work.
-    public let kind: String
+    public internal(set) var kind: String
     /// The task's input.
-    public let payload: [UInt8]
+    public internal(set) var payload: [UInt8]
     /// The number of attempts, including this one.
-    public let attempt: UInt32
+    public internal(set) var attempt: UInt32
     /// The task fails after this many attempts.
-    public let maximumAttempts: UInt32
+    public internal(set) var maximumAttempts: UInt32
     /// The claim's fencing token.
-    public let token: UInt64
+    public internal(set) var token: UInt64
     /// The time, computed from the leader's timestamp, at which the claim expires unless it is extended.
-    public let deadline: WallTime
+    public internal(set) var deadline: WallTime
     /// How long the claim lasts after each heartbeat, in milliseconds.
-    public let timeout: Int64
+    public internal(set) var timeout: Int64
     /// How long the attempt may last despite heartbeats, in milliseconds.
     public internal(set) var timeLimit: Int64?
     /// Whether the worker should run no other task beside it.
@@ -319,6 +319,8 @@ public struct TaskCounts: Sendable, Equatable {
     public var unfinished: Int { self[.waiting] + self[.ready] + self[.claimed] }
     /// The number of finished tasks that are still retained.
     public var finished: Int { self[.completed] + self[.failed] + self[.cancelled] }
+
+    package init() {}
 }
 
 /// The event that a task timer triggers when it expires.
