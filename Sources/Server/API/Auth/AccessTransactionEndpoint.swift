@@ -28,6 +28,7 @@ extension RouteEntry {
         }
         return action
     }
+    .readingBody()
     .errors(
         .badJSON, .invalid, .preconditionFailed, .issuerNotFound, .bindingNotFound, .userNotFound,
         .roleNotFound, .roleInUse, .noAdministrator, .lastAdministrator)

@@ -52,6 +52,7 @@ extension RouteEntry {
                     }
                 )
             }
+            .readingBody()
             .errors(.badJSON, .invalid, .alreadyExists),
             secret(
                 "login", .post, "/auth/login", .authenticated, CreateToken.self, createsToken: true,
@@ -76,6 +77,7 @@ extension RouteEntry {
                     }
                 )
             }
+            .readingBody()
             .errors(.badJSON, .invalid, .noAdministrator),
             secret(
                 "logout", .post, "/auth/logout", .authenticated, RevokeToken.self, createsToken: false,
@@ -184,6 +186,7 @@ extension RouteEntry {
                 }
             )
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .roleNotFound, .noAdministrator, .lastAdministrator),
         write("deleteUser", .delete, "/auth/users/{user}", DeleteUser.self, isFenced: false) {
             reply in .json { $0.field("deleted", reply.output.name) }
@@ -252,6 +255,7 @@ extension RouteEntry {
             let grants = try AuthRequestBody(request, api, ["grants"]).grants()
             return PutRole { ($0.role, $0.grants) = (name, grants) }
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .roleInUse, .noAdministrator, .lastAdministrator),
         write("deleteRole", .delete, "/auth/roles/{role}", DeleteRole.self, isFenced: false) {
             reply in .json { $0.field("deleted", reply.output.name) }
@@ -307,6 +311,7 @@ extension RouteEntry {
                 }
             )
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .userNotFound, .roleNotFound, .noAdministrator),
         read("getToken", "/auth/tokens/{id}", .authenticated) { api, request throws(Problem) in
             let id = try api.resourceName("token", request)

@@ -79,6 +79,7 @@ extension RouteEntry {
             return .secret(secret)
         }
         .errors(.badJSON, .invalid, .issuerUnavailable, .lastAdministrator)
+        .readingBody()
     }
 
     private static func write(signOns settings: IdentitySettings, to json: inout JSONWriter) {

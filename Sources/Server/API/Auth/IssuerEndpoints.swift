@@ -36,6 +36,7 @@ extension RouteEntry {
             action.issuer = try body.issuer(named: settingsName("issuer", request, api))
             return action
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .noAdministrator, .lastAdministrator),
         write("deleteIssuer", .delete, "/auth/issuers/{issuer}", DeleteIssuer.self, isFenced: false) {
             reply in .json { $0.field("deleted", reply.output.name) }
@@ -71,6 +72,7 @@ extension RouteEntry {
             action.binding = try body.binding(named: settingsName("binding", request, api))
             return action
         }
+        .readingBody()
         .errors(
             .badJSON, .invalid, .issuerNotFound, .userNotFound, .roleNotFound, .noAdministrator,
             .lastAdministrator),

@@ -23,6 +23,7 @@ extension RouteEntry {
                 .required("subject", maxBytes: BoundUser.maxSubjectBytes)
             return action
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .userNotFound, .noAdministrator, .lastAdministrator),
     ]
 

@@ -24,6 +24,7 @@ extension RouteEntry {
             "putLimits", .put, "/auth/limits/{user}", PutRateLimits.self, from: .json,
             isFenced: false
         ) { reply in .json(reply.output.isNew ? 201 : 200) { $0.fields(reply.action.limits) } }
+        .readingBody()
         .errors(.badJSON, .invalid, .userNotFound, .noAdministrator),
         write(
             "deleteLimits", .delete, "/auth/limits/{user}", DeleteRateLimits.self, isFenced: false

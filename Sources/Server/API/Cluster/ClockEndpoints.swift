@@ -13,16 +13,21 @@ extension RouteEntry {
             .clock(.now(uncertainty: try request.parameters.flag(.uncertainty)))
         },
         local("clockSkew", .get, "/clock/skew", .read(.cluster), view: .clock(.skew)),
-        local("tickClock", .post, "/clock/tick", .write(.cluster), [.timeout], view: .clock(.tick)),
+        local("tickClock", .post, "/clock/tick", .write(.cluster), [.timeout], view: .clock(.tick))
+            .unlogged(),
         local("observeClock", .post, "/clock/observe", .write(.cluster), [.timeout]) {
             api, request throws(Problem) in
             .clock(try api.observation(request))
         }
+        .unlogged()
+        .readingBody()
         .errors(.badJSON, .invalid),
         RouteEntry("compareClocks", .post, "/clock/compare", .authenticated, [.timeout]) {
             api, request throws(Problem) in
             .response(try api.compareClocks(request))
         }
+        .unlogged()
+        .readingBody()
         .errors(.badJSON, .invalid),
     ]
 }

@@ -16,12 +16,16 @@ extension RouteEntry {
             api, request throws(Problem) in
             try api.linkFault(request)
         }
+        .unlogged()
+        .readingBody()
         .parameter(.ttl, .init(.duration(1...600_000)))
         .errors(.badJSON, .invalid, .featureDisabled, .memberNotFound, .tooManyFaults),
         fault("partition", .post, "/faults/partition", .admin(.cluster), [.ttl, .timeout]) {
             api, request throws(Problem) in
             try api.partition(request)
         }
+        .unlogged()
+        .readingBody()
         .parameter(.ttl, .init(.duration(1...600_000)))
         .errors(.badJSON, .invalid, .featureDisabled, .memberNotFound, .tooManyFaults),
         fault("pauseNode", .post, "/faults/nodes/{node}/pause", .admin(.cluster), [.for, .timeout]) {
@@ -30,6 +34,7 @@ extension RouteEntry {
                 .for, request, atMost: FaultTable.maxPause)
             return .pause(try request.name("node name"), duration)
         }
+        .unlogged()
         .errors(.featureDisabled, .memberNotFound, .invalid, .tooManyFaults),
         fault("slowDisk", .post, "/faults/nodes/{node}/disk", .admin(.cluster), [.delay, .ttl, .timeout]) {
             api, request throws(Problem) in
@@ -37,17 +42,20 @@ extension RouteEntry {
                 .delay, request, atMost: FaultDelay.limit)
             return .slowDisk(try request.name("node name"), delay, ttl: try api.ttl(request, nil))
         }
+        .unlogged()
         .parameter(.ttl, .init(.duration(1...600_000), .requiredButUndeclared))
         .parameter(.delay, .init(.duration(1...10_000), .requiredButUndeclared))
         .errors(.featureDisabled, .memberNotFound, .invalid, .tooManyFaults),
         fault("healFaults", .delete, "/faults", .admin(.cluster), [.timeout]) { _, _ in
             .heal(nil)
         }
+        .unlogged()
         .errors(.featureDisabled),
         fault("healFault", .delete, "/faults/{id}", .admin(.cluster), [.timeout]) {
             _, request throws(Problem) in
             .heal(try request.name("fault id"))
         }
+        .unlogged()
         .errors(.featureDisabled, .faultNotFound),
     ]
 

@@ -45,8 +45,10 @@ extension RouteEntry {
         joinRoute(
             "makeJoinToken", .post, "/auth/join-tokens", .admin(.auth), Parameter.routing, tokenCreation
         )
+        .readingBody()
         .errors(.badJSON, .invalid, .memberNotFound, .noAdministrator),
         joinRoute("joinCluster", .post, "/join", .anonymous, Parameter.routing, admission)
+            .readingBody()
             .errors(
                 .badJSON, .invalid, .permissionDenied, .featureDisabled, .alreadyExists, .unsafeMembership),
         joinRoute("issueCertificate", .post, "/join/certificate", .anonymous, [.timeout]) {
@@ -56,6 +58,7 @@ extension RouteEntry {
             }
             return .certify(publicKey: Array(key.utf8))
         }
+        .readingBody()
         .errors(
             .badJSON, .invalid, .featureDisabled, .memberNotFound, .notLeader, .noLeader, .noQuorum,
             .upgradeUnfinished),

@@ -57,6 +57,7 @@ extension RouteEntry {
                 $0.reusesURL = member.reusesURL ?? false
             }
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
         RouteEntry(
             "changeMember", .patch, "/members/{name}", .of(ChangeMembers.self), [.wait] + Parameter.routing
@@ -71,6 +72,7 @@ extension RouteEntry {
             }
             return try planDrain(spec.name, drain, request, api)
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
         change("removeMember", .delete, "/members/{name}") { api, request throws(Problem) in
             let name = try api.resourceName("member", request)
@@ -91,6 +93,7 @@ extension RouteEntry {
                     target: .query(dryRun(change)), freshness: try api.freshness(request.parameters),
                     traits: request.traits))
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
     ]
 

@@ -51,6 +51,7 @@ extension RouteEntry {
                     to: try parameters.text(.to), wait: wait ?? timeout, routing: try api.routing(parameters),
                     traits: request.traits, target: request.target))
         }
+        .unlogged()
         .parameter(.wait, .init(.timeout))
         .errors(.memberNotFound, .transferRefused),
         local("raft", .get, "/raft", .read(.cluster), Parameter.freshness, view: .raft),

@@ -9,7 +9,8 @@ extension RouteEntry {
     static let barriers: [RouteEntry] = [
         list("listBarriers", "/barriers", .read(.barriers), named: \.name, write: { write($0, to: &$1) }) {
             $0.barriers(after: $1, limit: $2)
-        },
+        }
+        .mergingShards(),
         read("getBarrier", "/barriers/{barrier}", .read(.barriers)) { api, request throws(Problem) in
             let name = try api.resourceName("barrier", request)
             return .lookup { keyspace, _ in
@@ -34,7 +35,8 @@ extension RouteEntry {
             isFenced: false,
             render: render
         )
-        .errors(.barrierNotFound, .leaseNotFound, .alreadyExists, .barrierBroken, .otherGeneration),
+        .errors(
+            .barrierNotFound, .leaseNotFound, .alreadyExists, .barrierBroken, .otherGeneration, .grantEnded),
         write(
             "leaveBarrier", .post, "/barriers/{barrier}/leave", LeaveBarrier.self,
             isFenced: false, render: render

@@ -66,7 +66,7 @@ extension RouteEntry {
             "joinGroup", .post, "/groups/{group}/join", ClaimMembership.self, isFenced: false,
             allowsHold: true, render: render
         )
-        .errors(.groupNotFound, .notAMember, .memberFenced, .leaseNotFound),
+        .errors(.groupNotFound, .notAMember, .memberFenced, .leaseNotFound, .grantEnded),
         write(
             "syncGroup", .post, "/groups/{group}/sync", SyncMembership.self, isFenced: false,
             render: render

@@ -28,7 +28,7 @@ extension RouteEntry {
         .parameter(.ttl, .init(.leaseTTL, .required))
         .parameter(.id, .init(.text(bytes: 1...Store.Limits.leaseIDBytes)))
         .parameter(.meta, .init(.text(bytes: 0...4096)))
-        .errors(.alreadyExists),
+        .errors(.alreadyExists, .grantEnded),
         read("getLease", "/leases/{id}", .read(.leases, .some), [.keys]) { _, request throws(Problem) in
             query(try leaseID(request), listsKeys: try request.parameters.flag(.keys)).showingTimers()
         }
@@ -46,7 +46,7 @@ extension RouteEntry {
                 request)
         }
         .parameter(.ttl, .init(.leaseTTL))
-        .errors(.leaseNotFound),
+        .errors(.leaseNotFound, .grantEnded),
         write(
             "holdLease", .get, "/leases/{id}/hold", .of(RenewLease.self, .some),
             [.onDisconnect] + Parameter.routing

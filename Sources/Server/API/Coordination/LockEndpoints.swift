@@ -10,7 +10,8 @@ extension RouteEntry {
         read("listLocks", "/locks", .read(.locks, .prefix), [.prefix, .limit, .cursor]) {
             api, request throws(Problem) in
             try api.list(.lock, request)
-        },
+        }
+        .mergingShards(),
         read("getLock", "/locks/{name}", .read(.locks), [.limit]) { api, request throws(Problem) in
             try api.show(.lock, request)
         },
@@ -27,7 +28,7 @@ extension RouteEntry {
         }
         .parameter(.wait, .acquireWait)
         .parameter(.mode, .init(.choice(["write", "read"]), default: "write"))
-        .errors(.leaseNotFound, .lockHeld, .tooManyWaiters),
+        .errors(.leaseNotFound, .lockHeld, .tooManyWaiters, .grantEnded),
         write(
             "renewLock", .post, "/locks/{name}/renew", .of(RenewLock.self, .lock),
             [.token] + Parameter.routing
@@ -58,7 +59,8 @@ extension RouteEntry {
         read("listElections", "/elections", .read(.elections, .prefix), [.prefix, .limit, .cursor]) {
             api, request throws(Problem) in
             try api.list(.election, request)
-        },
+        }
+        .mergingShards(),
         read("getElection", "/elections/{name}", .read(.elections), [.limit]) {
             api, request throws(Problem) in
             try api.show(.election, request)
@@ -71,7 +73,7 @@ extension RouteEntry {
             try api.acquire(.election, request)
         }
         .parameter(.wait, .acquireWait)
-        .errors(.leaseNotFound, .electionLost, .tooManyWaiters),
+        .errors(.leaseNotFound, .electionLost, .tooManyWaiters, .grantEnded),
         write(
             "proclaim", .post, "/elections/{name}/proclaim", .of(ProclaimValue.self),
             [.token, .value] + Parameter.routing
@@ -106,7 +108,8 @@ extension RouteEntry {
         read("listSemaphores", "/semaphores", .read(.semaphores, .prefix), [.prefix, .limit, .cursor]) {
             api, request throws(Problem) in
             try api.list(.semaphore, request)
-        },
+        }
+        .mergingShards(),
         read("getSemaphore", "/semaphores/{name}", .read(.semaphores), [.limit]) {
             api, request throws(Problem) in
             try api.show(.semaphore, request)
@@ -132,7 +135,7 @@ extension RouteEntry {
             try api.acquire(.semaphore, request)
         }
         .parameter(.wait, .acquireWait)
-        .errors(.leaseNotFound, .semaphoreNotFound, .noPermits, .tooManyWaiters, .invalid),
+        .errors(.leaseNotFound, .semaphoreNotFound, .noPermits, .tooManyWaiters, .invalid, .grantEnded),
         write(
             "renewSemaphore", .post, "/semaphores/{name}/renew", .of(RenewLock.self, .semaphore),
             [.token] + Parameter.routing

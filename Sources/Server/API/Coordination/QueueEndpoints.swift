@@ -9,7 +9,8 @@ extension RouteEntry {
     static let queues: [RouteEntry] = [
         list("listQueues", "/queues", .read(.queues), named: \.name, write: { write(listed: $0, to: &$1) }) {
             $0.queues(after: $1, limit: $2)
-        },
+        }
+        .mergingShards(),
         read("getQueue", "/queues/{queue}", .read(.queues)) { api, request throws(Problem) in
             let name = try api.resourceName("queue", request)
             return queueQuery(name) { queue, keyspace, json in
@@ -34,6 +35,7 @@ extension RouteEntry {
         write("putQueue", .put, "/queues/{queue}", PutQueue.self, from: .json) { reply in
             .json(reply.output.isNew ? 201 : 200) { write(settings: reply.output.queue, to: &$0) }
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .queueNotEmpty),
         write("enqueue", .post, "/queues/{queue}", Enqueue.self) { reply in
             .json(reply.output.isNew ? 201 : 200) { json in
@@ -42,12 +44,13 @@ extension RouteEntry {
                 json.field("revision", reply.output.revision)
             }
         }
+        .readingBody()
         .errors(.queueFull),
         write("receiveMessages", .post, "/queues/{queue}/receive", ReceiveMessages.self) {
             reply in
             rawMessageResponse(reply).map { .raw($0) } ?? .fields(reply.output)
         }
-        .errors(.queueNotFound),
+        .errors(.queueNotFound, .grantEnded),
         write("acknowledgeMessage", .post, "/queues/{queue}/ack", AcknowledgeMessage.self) { reply in
             .fields(reply.output) { $0.field("acknowledged", true) }
         }

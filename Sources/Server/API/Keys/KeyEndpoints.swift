@@ -19,6 +19,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planPut(request)
         }
+        .readingBody()
         .parameter(.ttl, .init(.leaseTTL))
         .errors(.badKey, .leaseNotFound, .alreadyExists, .lengthRequired, .preconditionFailed, .lockHeld),
         RouteEntry(
@@ -48,6 +49,7 @@ extension RouteEntry {
             api, request throws(Problem) in
             try api.planImport(request)
         }
+        .readingBody()
         .parameter(.mode, .init(.choice(["upsert", "create"]), default: "upsert"))
         .errors(.invalid),
         RouteEntry(
@@ -67,6 +69,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planTransaction(request)
         }
+        .readingBody()
         .errors(
             .badJSON, .invalid, .badKey, .leaseNotFound, .queueNotFound, .receiptExpired, .txnFailed,
             .queueFull, .lockHeld, .topicNotFound, .subscriberNotFound, .messageNotFound, .cursorMoved),
@@ -103,6 +106,7 @@ extension RouteEntry {
         { api, request throws(Problem) in
             try api.planWatches(request)
         }
+        .readingBody()
         .parameter(.wait, .streamDuration)
         .errors(.badJSON, .invalid, .badKey, .compacted, .tooManyWatchers),
     ]

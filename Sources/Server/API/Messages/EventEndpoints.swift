@@ -14,6 +14,8 @@ extension RouteEntry {
             api, request throws(Problem) in
             .events(EventPlan(action: try api.publication(request), traits: request.traits))
         }
+        .unlogged()
+        .readingBody()
         .parameter(.ttl, .init(.duration(1...86_400_000), default: "1h")),
         RouteEntry(
             "listEvents", .get, "/events", .watch(.events, .parameter(.topic)),

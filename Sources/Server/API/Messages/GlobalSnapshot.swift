@@ -18,6 +18,7 @@ extension RouteEntry {
                     target: .query(query), freshness: try api.freshness(request.parameters),
                     traits: request.traits))
         }
+        .unlogged()
         .errors(.contentTooLarge)
     ]
 }

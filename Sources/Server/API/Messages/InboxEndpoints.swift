@@ -62,6 +62,7 @@ extension RouteEntry {
                     participant: HTTPAPI.inbox(try request.name("participant name")), id: RequestID(id),
                     includesEarlier: last != nil, channel: try api.channel(parameters)))
         }
+        .unlogged()
         .errors(.participantNotFound),
     ]
 

@@ -11,6 +11,7 @@ extension RouteEntry {
             api, request throws(Problem) in
             try api.planMessage(request)
         }
+        .readingBody()
         .parameter(.wait, .init(.choice(["ack"])))
         .parameter(.ttl, .init(.duration(1...Int64(Store.Limits.messageMilliseconds))))
         .parameter(.key, .init(.text(bytes: 1...IdempotencyKey.maxBytes)))
@@ -19,6 +20,7 @@ extension RouteEntry {
             api, request throws(Problem) in
             try api.planMessageTo(request)
         }
+        .readingBody()
         .parameter(.wait, .init(.choice(["ack"])))
         .parameter(.ttl, .init(.duration(1...Int64(Store.Limits.messageMilliseconds))))
         .parameter(.key, .init(.text(bytes: 1...IdempotencyKey.maxBytes)))
@@ -33,6 +35,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planBroadcast(request)
         }
+        .readingBody()
         .errors(.queueFull),
     ]
 }

@@ -12,7 +12,8 @@ extension RouteEntry {
             write: { $0.write(to: &$1) }
         ) {
             $0.participants(after: $1, limit: $2)
-        },
+        }
+        .mergingShards(),
         // A new or moving participant gets the receiving node as its home.
         write(
             "registerParticipant", .put, "/participants/{participant}", .of(RegisterParticipant.self),
@@ -30,7 +31,8 @@ extension RouteEntry {
                 timeToLive: try api.timeToLive(request.parameters) ?? 30_000)
             return try api.applyingHoldParameter(
                 try api.write(.operation(.act(action)), .participant, request), request)
-        },
+        }
+        .errors(.grantEnded),
         read("getParticipant", "/participants/{participant}", .read(.participants)) {
             api, request throws(Problem) in
             let name: String = try api.participantName(request)
@@ -68,6 +70,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planStateWrite(request)
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .participantNotFound, .quotaExceeded),
         RouteEntry(
             "stepParticipant", .post, "/participants/{participant}/step", .acquire(.participants),
@@ -75,6 +78,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planStep(request)
         }
+        .readingBody()
         .errors(
             .badJSON, .invalid, .participantNotFound, .messageNotFound, .queueFull, .quotaExceeded, .txnFailed
         ),

@@ -22,8 +22,10 @@ extension RouteEntry {
             try NamespaceQuery(name: namespaceName(request, orShard: true)).plan(request, api)
         }
         .errors(.namespaceNotFound),
-        place("putNamespace", .put).errors(.badJSON, .invalid, .memberNotFound, .alreadyExists),
+        place("putNamespace", .put)
+            .readingBody().errors(.badJSON, .invalid, .memberNotFound, .alreadyExists),
         place("changeNamespace", .patch)
+            .readingBody()
             .errors(.badJSON, .invalid, .memberNotFound, .namespaceNotFound, .namespaceUnavailable),
         RouteEntry(
             "deleteNamespace", .delete, "/ns/{namespace}", .of(DeleteNamespace.self),

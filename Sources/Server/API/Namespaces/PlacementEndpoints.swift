@@ -22,6 +22,7 @@ extension RouteEntry {
             return try action.removeAfter == nil && action.leaderZone == nil
                 ? planSettings(action.base, request, api) : planSettings(action, request, api)
         }
+        .readingBody()
         .errors(.badJSON, .invalid),
     ]
 

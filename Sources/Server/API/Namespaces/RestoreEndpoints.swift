@@ -63,6 +63,7 @@ extension RouteEntry {
         ) {
             target, body throws(Problem) in try restoreStep(target, body)
         }
+        .readingBody()
         .errors(.featureDisabled, .backupNotFound, .backupInvalid, .backupUnavailable),
         read("getRestore", "/ns/{namespace}/restore", .read(.cluster)) { _, request throws(Problem) in
             let name: String = Namespace.split(try restoreTarget(request)).namespace
@@ -99,10 +100,12 @@ extension RouteEntry {
                 RestorePlan(
                     target: try restoreTarget(request), step: .uploadPart(part), traits: request.traits))
         }
+        .readingBody()
         .parameter(.offset, ParameterSchema(.integers(uploadSizes)))
         .errors(.restoreNotFound, .restoreConflict, .backupInvalid, .quotaExceeded, .upgradeUnfinished)
         .errors(.namespaceUnavailable, .noLeader, .noQuorum, .outcomeUnknown),
-        start("recoverNamespace", "/ns/{namespace}/recover", []) { _, _ in .recover },
+        start("recoverNamespace", "/ns/{namespace}/recover", []) { _, _ in .recover }
+            .readingBody(),
     ]
 
     private static func start(

@@ -9,20 +9,6 @@ enum BodyParameters {
     private static let maxMembers: Int = 32
     private static let millisecondsSuffix: String = "_ms"
 
-    /// The routes whose body is a value or a document.
-    static let exemptRoutes: Set<String> = [
-        "putKey", "importKeys", "transact", "watchMany", "putQueue", "enqueue", "addTask", "progressTask",
-        "completeTask", "failTask", "putSchedule", "beginJob", "completePart", "failPart", "registerInstance",
-        "stepParticipant", "writeParticipantState", "sendMessage", "sendMessageTo", "broadcast",
-        "publishEvent", "observeClock", "compareClocks", "setLinkFault", "partition", "addMember",
-        "setMembers", "changeMember", "putNamespace", "changeNamespace", "restoreNamespace", "uploadBackup",
-        "recoverNamespace", "changePlacement", "putUser", "relinkUser", "putRole", "makeToken", "login",
-        "putLimits",
-        "bootstrap", "putIssuer", "putBinding", "transactAccess", "loginWithJWT", "signOn",
-        "makeJoinToken", "joinCluster", "issueCertificate", "putTopic", "publish", "publishRequest",
-        "publishReply",
-    ]
-
     /// Moves the parameters to the query, and rejects a body with any other content.
     static func move(in request: inout HTTP.Request, on route: RouteEntry) throws(Problem) {
         let query: Query = try Parameters.query(request.query)

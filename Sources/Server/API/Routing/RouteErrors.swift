@@ -14,12 +14,6 @@ extension ProblemCode {
 }
 
 extension RouteEntry {
-    /// The routes that can respond with `grant_ended`. Other renewals report a loss with their usual error.
-    private static let grantingRoutes: Set<String> = [
-        "grantLease", "renewLease", "acquireLock", "campaign", "acquireSemaphore", "receiveMessages",
-        "claimTasks", "claimPart", "joinGroup", "registerWorker", "registerParticipant", "arriveAtBarrier",
-    ]
-
     /// Whether the request can be forwarded to the leader.
     package var isLeaderRequest: Bool { parameters.contains(.redirect) }
 
@@ -44,7 +38,6 @@ extension RouteEntry {
         if parameters.contains(.fence) { codes.append(.fenceStale) }
         if settingKind != nil, method != .get { codes.append(.preconditionFailed) }
         if takesIdempotencyKey { codes.append(.idempotencyKeyReused) }
-        if Self.grantingRoutes.contains(name) { codes.append(.grantEnded) }
         if isLeaderRequest {
             codes += [
                 .requestCancelled, .upgradeUnfinished, .notLeader, .noLeader, .noQuorum, .storageFull,

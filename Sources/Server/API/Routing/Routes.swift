@@ -42,12 +42,6 @@ public final class RouteEntry: Sendable {
         var specificErrors: [ProblemCode] = []
     }
 
-    private static let unloggedRoutes: Set<String> = [
-        "publishEvent", "acknowledgeInbox", "snapshotState", "transferLeadership", "tickClock",
-        "observeClock",
-        "compareClocks", "setLinkFault", "partition", "pauseNode", "slowDisk", "healFaults", "healFault",
-    ]
-
     /// The OpenAPI operation ID.
     public let name: String
     /// The HTTP method. A GET route also serves HEAD.
@@ -62,7 +56,9 @@ public final class RouteEntry: Sendable {
     /// Whether the path pattern has a placeholder such as `{name}`. No pattern has more than two.
     let hasCapture: Bool
     /// If not, the body may carry the parameters.
-    let readsBody: Bool
+    private(set) var readsBody: Bool = false
+    /// Whether a namespace with shards serves this list by merging theirs.
+    private(set) var mergesShards: Bool = false
     /// Set if the route reads, changes or deletes one setting.
     package let settingKind: Setting.Kind?
     /// The class of all the route's requests, unless their operation or their `wait` changes it.
@@ -73,11 +69,11 @@ public final class RouteEntry: Sendable {
     /// user exists.
     public let isAuthRoute: Bool
     /// Set for the routes that don't go through the log, and would otherwise ignore the header.
-    let rejectsIdempotencyKey: Bool
+    private(set) var rejectsIdempotencyKey: Bool = false
     /// Whether a write honours `If-Match` and `If-None-Match`.
     let takesPrecondition: Bool
     let planner: Planner
-    let documentation: Documentation
+    private(set) var documentation: Documentation
     /// The names of ``parameters``.
     private let parameterNames: [[UInt8]]
 
@@ -92,12 +88,10 @@ public final class RouteEntry: Sendable {
         self.documentation = documentation
         parameterNames = self.parameters.map { Array($0.rawValue.utf8) }
         hasCapture = pattern.contains("{")
-        readsBody = BodyParameters.exemptRoutes.contains(name)
         settingKind = Setting.Kind(method, pattern)
         callClass = RouteClassifier.callClass(method, pattern, authorization)
         isRenewal = RouteClassifier.onlyRenews(pattern)
         isAuthRoute = pattern == "/auth" || pattern.hasPrefix("/auth/")
-        rejectsIdempotencyKey = Self.unloggedRoutes.contains(name)
         takesPrecondition = settingKind != nil || ["putKey", "deleteKey"].contains(name)
     }
 
@@ -114,11 +108,22 @@ public final class RouteEntry: Sendable {
 
     /// Returns a copy with amended documentation.
     func documented(_ amend: (inout Documentation) -> Void) -> RouteEntry {
-        var amended: Documentation = documentation
-        amend(&amended)
-        return RouteEntry(
-            name, method, pattern, authorization, parameters.dropLast(Parameter.presentation.count),
-            documentation: amended, planner: planner)
+        amended { amend(&$0.documentation) }
+    }
+
+    /// Declares that the route has a body of its own, which therefore cannot carry the parameters.
+    func readingBody() -> RouteEntry { amended { $0.readsBody = true } }
+
+    /// Declares that the route does not go through the log, and so cannot honour an idempotency key.
+    func unlogged() -> RouteEntry { amended { $0.rejectsIdempotencyKey = true } }
+
+    /// Declares that the lists of all shards are merged.
+    func mergingShards() -> RouteEntry { amended { $0.mergesShards = true } }
+
+    private func amended(_ amend: (inout RouteEntry) -> Void) -> RouteEntry {
+        var copy: RouteEntry = self
+        amend(&copy)
+        return copy
     }
 
     /// Returns the accepted parameter with this name.

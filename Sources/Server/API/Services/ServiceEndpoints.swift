@@ -53,6 +53,7 @@ extension RouteEntry {
                 service: try request.serviceName(), id: key.id, json: request.http.body)
             return RegisterInstance { $0.instance = instance }
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .featureDisabled),
         change("deregisterInstance", .delete, "", [.node]) { key, _, _ throws(Problem) in
             DeregisterInstance { $0.selector = .key(key) }

@@ -11,11 +11,13 @@ extension RouteEntry {
             "publishRequest", .post, "/topics/{topic}/request", .of(PublishRequest.self),
             [.wait] + Parameter.fenced
         ) { api, request throws(Problem) in .write(try planRequest(api, request)) }
+        .readingBody()
         .parameter(
             .wait, .init(.duration(0...Int64(HTTPAPI.Limits().maximumWait.milliseconds)), .required)),
         write("publishReply", .post, "/topics/{topic}/reply", PublishReply.self) { reply in
             .fields(reply.output) { if !reply.output.isNew { $0.field("duplicate", true) } }
         }
+        .readingBody()
         .errors(.topicNotFound, .messageNotFound),
         RouteEntry(
             "getReply", .get, "/topics/{topic}/reply", .read(.topics), Parameter.freshness + [.offset, .wait]

@@ -9,7 +9,8 @@ extension RouteEntry {
     static let topics: [RouteEntry] = [
         list("listTopics", "/topics", .read(.topics), named: \.name, write: { write($0, to: &$1) }) {
             $0.topics(after: $1, limit: $2)
-        },
+        }
+        .mergingShards(),
         read("getTopic", "/topics/{topic}", .read(.topics)) { api, request throws(Problem) in
             let name: String = try api.resourceName("topic", request)
             return .lookup { keyspace, _ in
@@ -21,8 +22,10 @@ extension RouteEntry {
             }
         }
         .errors(.topicNotFound),
-        write("putTopic", .put, "/topics/{topic}", PutTopic.self, from: .json).errors(.badJSON, .invalid),
-        write("publish", .post, "/topics/{topic}", Publish.self),
+        write("putTopic", .put, "/topics/{topic}", PutTopic.self, from: .json)
+            .readingBody().errors(.badJSON, .invalid),
+        write("publish", .post, "/topics/{topic}", Publish.self)
+            .readingBody(),
         write("deleteTopic", .delete, "/topics/{topic}", DeleteTopic.self).errors(.topicNotFound),
         messages("readTopic", "/topics/{topic}/messages", .read(.topics)),
         stream("watchTopic", "/topics/{topic}/watch", .watch(.topics)),

@@ -28,6 +28,7 @@ extension RouteEntry {
             try api.expectJSON(request.http)
             return try api.job(BeginJob(try JobReader.read(request.http.body)), request)
         }
+        .readingBody()
         .errors(.badJSON, .invalid),
         read("getJob", "/jobs/{job}", .read(.jobs), [.wait]) { _, request throws(Problem) in
             let id: JobID = try jobID(request)
@@ -63,7 +64,7 @@ extension RouteEntry {
             return try api.job(
                 ClaimPart(claim.job, worker: claim.worker), request, JobRequestInfo(claim: claim))
         }
-        .errors(.jobNotFound, .jobFinished),
+        .errors(.jobNotFound, .jobFinished, .grantEnded),
         write(
             "completePart", .post, "/jobs/{job}/parts/{part}", .of(CompletePart.self),
             [.token] + Parameter.fenced
@@ -73,6 +74,7 @@ extension RouteEntry {
             try limit(result.json.count, to: Store.Limits.partResultBytes, "a result")
             return try api.job(CompletePart(id, part: part, token: token, result.kind, result.json), request)
         }
+        .readingBody()
         .parameter(.token, .claimToken)
         .errors(.badJSON, .jobNotFound, .partNotFound, .notHolder, .jobFinished, .partDone, .unsuitedResult),
         write(
@@ -94,6 +96,7 @@ extension RouteEntry {
             return try api.job(
                 FailPart(id, part: part, token: token, reason: request.http.body, isFinal: isFinal), request)
         }
+        .readingBody()
         .parameter(.token, .claimToken)
         .errors(.jobNotFound, .partNotFound, .notHolder, .jobFinished, .partDone),
         write(

@@ -23,6 +23,7 @@ extension RouteEntry {
             return try api.task(
                 PutSchedule(name, try SchedulePlan(json: request.http.body, api: api)), request)
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .neverFires),
         read("getSchedule", "/schedules/{schedule}", .read(.schedules)) { api, request throws(Problem) in
             let name: String = try api.resourceName("schedule", request)

@@ -45,6 +45,7 @@ extension RouteEntry {
                     try api.task(AddTaskBatch(batch), request, TaskRequestInfo(names: names)), request)
             }
         }
+        .readingBody()
         .errors(.badJSON, .invalid, .taskNotFound, .circularDependency),
         // These routes must precede `/tasks/{task}`, which would also match them.
         RouteEntry(
@@ -75,6 +76,7 @@ extension RouteEntry {
                 worker: claim.worker, kinds: claim.kinds, maximum: Int(maximum))
             return try api.task(action, request, TaskRequestInfo(claim: claim))
         }
+        .errors(.grantEnded)
         .parameter(.max, .init(.count(upTo: Store.Limits.taskClaims), default: "1")),
         write(
             "retryTasks", .post, "/tasks/retry", .of(RetryFailedTasks.self, .parameter(.kind)),
@@ -144,6 +146,7 @@ extension RouteEntry {
             let (id, token) = try report(request)
             return try api.task(ReportTaskProgress(id, token: token, request.http.body), request)
         }
+        .readingBody()
         .parameter(.token, .claimToken)
         .errors(.taskNotFound, .notHolder),
         write(
@@ -153,6 +156,7 @@ extension RouteEntry {
             let (id, token) = try report(request, maxBytes: Store.Limits.taskResultBytes)
             return try api.task(CompleteTask(id, token: token, result: request.http.body), request)
         }
+        .readingBody()
         .parameter(.token, .claimToken)
         .errors(.taskNotFound, .notHolder),
         write(
@@ -164,6 +168,7 @@ extension RouteEntry {
             return try api.task(
                 FailTask(id, token: token, reason: request.http.body, isFinal: isFinal), request)
         }
+        .readingBody()
         .parameter(.token, .claimToken)
         .errors(.taskNotFound, .notHolder),
         write(

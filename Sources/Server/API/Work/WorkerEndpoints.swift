@@ -31,6 +31,7 @@ extension RouteEntry {
             try parameters.reject(.capacity, .labels, .hold, with: .passive)
             return try api.task(RegisterPassiveWorker(worker: name, timeToLive: action.timeToLive), request)
         }
+        .errors(.grantEnded)
         .parameter(.ttl, .init(.duration(1...Store.Limits.queueMilliseconds), default: "30s")),
         write(
             "removeWorker", .delete, "/workers/{worker}", .of(RemoveWorker.self), [.force] + Parameter.fenced

@@ -15,9 +15,6 @@ package enum ShardRoute {
 
 /// Finds the shards that a request concerns.
 package struct ShardRouter {
-    private static let mergedLists: Set<String> = [
-        "/locks", "/elections", "/semaphores", "/queues", "/barriers", "/topics", "/participants",
-    ]
     private static let namedResources: Set<Substring> = [
         "kv", "locks", "elections", "semaphores", "queues", "barriers", "topics", "participants",
     ]
@@ -219,7 +216,7 @@ package struct ShardRouter {
         case .difference(let difference):
             return sharding.shard(of: difference.range).map { route(request, to: [$0]) }
                 ?? needsShard(request, "a diff of this range")
-        case .query(let list) where Self.mergedLists.contains(entry.pattern):
+        case .query(let list) where entry.mergesShards:
             query = .init(fingerprint: list.fingerprint, limit: limit, link: PageLink(request))
             if entry.name == "listParticipants" { query.nameField = "participant" }
         default: return needsShard(request, entry.pattern)
