@@ -63,13 +63,10 @@ func program(_ directory: String, _ dependencies: [Target.Dependency]) -> Target
         swiftSettings: common)
 }
 
-/// Declares the test target of `tested`, with its additional dependencies.
-func tests(
-    _ tested: String, _ others: [Target.Dependency] = ["Primitives"], exclude: [String] = []
-) -> Target {
+/// Declares the test target of a module, or of a part of one.
+func tests(_ tested: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(
-        name: "\(tested)Tests", dependencies: [.byName(name: tested)] + others, exclude: exclude,
-        swiftSettings: testSettings)
+        name: "\(tested)Tests", dependencies: dependencies, exclude: exclude, swiftSettings: testSettings)
 }
 
 func lastName(of path: String) -> String { String(path.split(separator: "/").last ?? "") }
@@ -94,296 +91,213 @@ let package = Package(
 
         // Protocols: state machines that receive events and return effects
         target("Core/Clocks", ["Primitives"], pure),
-        target("Core/Links", ["Primitives"], pure),
-        target("Core/Gossip", ["Primitives"], pure),
-        target("Core/FaultInjection", ["Primitives"], pure),
+        target("Core/Messaging", ["Primitives"], pure),
         target("Core/JSON", ["Primitives"], pure),
         target("Core/HTTP", ["Primitives"], pure),
         target("Core/Consensus", ["Primitives"], pure),
-        target("Core/Diagnostics", ["Primitives", "JSON"], pure),
-        target("Core/Store", ["Primitives", "Clocks", "CMemory"], pure),
-        target("Core/WAL", ["Primitives", "Consensus", "CMemory"], pure),
+        target("Core/Diagnostics", ["JSON", "Primitives"], pure),
+        target("Core/Store", ["CMemory", "Clocks", "Primitives"], pure),
+        target("Core/WAL", ["CMemory", "Consensus", "Primitives"], pure),
 
-        // A node's replicated state and the peer wire format
-        target("Core/Replication", ["Primitives", "Consensus", "Store"], pure),
-        target("Core/Wire", ["Primitives", "Clocks", "Consensus", "Replication"], pure),
-        target("Core/NodeCore", ["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], pure),
-        target("Core/WatchProtocol", ["Primitives", "JSON", "Store"], pure),
-        target("Core/Watches", ["Primitives", "JSON", "Store", "WatchProtocol"], pure),
+        // A member of a Raft group, and the watches on its store
+        target("Core/Replication", ["Clocks", "Consensus", "Primitives", "Store", "WAL"], pure),
+        target("Core/Watches", ["JSON", "Primitives", "Store"], pure),
 
         // Operating system and third-party libraries
         target("Server/Text", ["Primitives"], pure),
         target("Server/CPlatform"),
-        target("Server/Platform", ["Primitives", "CPlatform"]),
+        target("Server/Platform", ["CPlatform", "Primitives"]),
         .systemLibrary(
             name: "CCurl", path: "Sources/Server/CCurl", pkgConfig: "libcurl",
             providers: [.apt(["libcurl4-openssl-dev"])]),
-        target("Server/Curl", ["Primitives", "CCurl"]),
+        target("Server/Curl", ["CCurl", "Primitives"]),
         .systemLibrary(
             name: "COpenSSL", path: "Sources/Server/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"])]),
-        target("Server/TLS", ["Primitives", "Text", "Platform", "COpenSSL", "Cryptography"]),
-        target("Server/Cryptography", ["Primitives", "Text", "COpenSSL"]),
+        target("Server/Security", ["COpenSSL", "Platform", "Primitives", "Text"]),
         .systemLibrary(
             name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
             providers: [.apt(["libnghttp2-dev"])]),
         target("Server/Reservations", ["Primitives"], pure),
-        target("Server/GRPC", ["Primitives", "CNghttp2", "Reservations"]),
-        target("Server/DiskIO", ["Primitives", "Platform", "WAL"]),
-        target("Server/Workers", ["Primitives", "Platform"]),
-        target("Server/Telemetry", ["Primitives", "Platform", log]),
+        target("Server/Telemetry", ["Platform", "Primitives", log]),
+        target(
+            "Server/Storage",
+            ["Curl", "HTTP", "JSON", "Platform", "Primitives", "Security", "Store", "Text", "WAL"]),
 
         // Protocols of clients and peers
-        target("Server/HTTPServer", ["Primitives", "HTTP", "Platform", "Reservations", "TLS"]),
-        target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
         target(
-            "Server/BackupStorage",
-            [
-                "Primitives", "Text", "HTTP", "JSON", "Store", "WAL", "Platform", "DiskIO", "Curl",
-                "Cryptography",
-            ]),
-        target("Server/DNS", ["Primitives"], pure),
-        target("Server/Admission", ["Primitives", "Store", "Cryptography", "Reservations"], pure),
-        target("Server/JWT", ["Primitives", "Text", "JSON", "Store", "Cryptography"], pure),
+            "Server/Transport",
+            ["CNghttp2", "Curl", "HTTP", "Platform", "Primitives", "Reservations", "Security"]),
+        target(
+            "Server/Admission", ["JSON", "Primitives", "Reservations", "Security", "Store", "Text"], pure),
         target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
         target(
             "Server/API",
             [
-                "Primitives", "Clocks", "FaultInjection", "Diagnostics", "Gossip", "JSON", "HTTP", "Links",
-                "COpenAPI",
-                "CWebUI", "WatchProtocol", "Store", "Admission",
-                "JWT",
+                "Admission", "COpenAPI", "CWebUI", "Clocks", "Diagnostics", "HTTP", "JSON", "Messaging",
+                "Primitives", "Store", "Watches",
             ], pure),
         target(
-            "Server/ConsulAPI",
-            ["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography", "Admission"], pure),
-        target(
-            "Server/EtcdAPI", ["Primitives", "JSON", "Store", "Watches", "Cryptography", "Admission"], pure),
+            "Server/ConsulAPI", ["Admission", "HTTP", "JSON", "Primitives", "Security", "Store", "Watches"],
+            pure),
+        target("Server/EtcdAPI", ["Admission", "JSON", "Primitives", "Security", "Store", "Watches"], pure),
 
         // The running node
         target(
             "Node/NodeSettings",
             [
-                "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Text", "Store",
-                "TLS",
+                "ConsulAPI", "Messaging", "Platform", "Primitives", "Security", "Storage", "Store", "Text",
                 "WAL",
             ]),
-        target("Node/Migration", ["BackupStorage", "Platform", "Primitives", "Store"]),
+        target("Node/Migration", ["Platform", "Primitives", "Storage", "Store"]),
         target(
             "Node/NodeStorage",
             [
-                "API", "Admission", "BackupStorage", "Consensus", "Cryptography", "Diagnostics", "DiskIO",
-                "Migration", "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store",
-                "Telemetry", "WAL", "Workers",
-            ]),
-        target(
-            "Node/PeerAuthentication",
-            [
-                "Cryptography", "Curl", "HTTP", "JSON", "Links", "NodeSettings", "Platform", "Primitives",
-                "Store", "TLS",
-            ]),
-        target(
-            "Node/ClusterDiscovery",
-            [
-                "Curl", "DiskIO", "JSON", "NodeSettings", "NodeStorage", "PeerAuthentication", "Platform",
-                "Primitives", "Store",
+                "API", "Admission", "Consensus", "Diagnostics", "Migration", "NodeSettings", "Platform",
+                "Primitives", "Replication", "Security", "Storage", "Store", "Telemetry", "WAL",
             ]),
         target(
             "Node/NodeServices",
             [
-                "API", "Admission", "Clocks", "ClusterDiscovery", "Cryptography", "Curl", "Diagnostics",
-                "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "Links", "NodeCore",
-                "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform",
-                "Primitives", "Replication", "Reservations", "Store", "TLS", "Telemetry", "WatchProtocol",
-                "Wire", "Workers",
+                "API", "Admission", "Clocks", "Curl", "Diagnostics", "HTTP", "JSON", "Messaging",
+                "NodeSettings", "NodeStorage", "Platform", "Primitives", "Replication", "Reservations",
+                "Security", "Storage", "Store", "Telemetry", "Transport", "Watches",
             ]),
         target(
             "Node/ReplicaRuntime",
             [
-                "API", "Admission", "BackupStorage", "Clocks", "Consensus", "ConsulAPI", "DNS", "Diagnostics",
-                "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore",
-                "NodeServices", "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport",
-                "Platform", "Primitives", "Replication", "Reservations", "Store", "TLS", "Telemetry", "WAL",
-                "WatchProtocol",
-                "Watches", "Wire", "Workers",
-            ]),
-        target(
-            "Node/NamespaceRuntime",
-            [
-                "API", "Admission", "Consensus", "Diagnostics", "DiskIO", "HTTP", "HTTPServer", "NodeCore",
-                "NodeServices", "NodeSettings",
-                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "Replication", "Store", "WAL",
-            ]),
-        target(
-            "Node/RootRuntime",
-            [
-                "API", "Admission", "Clocks", "ClusterDiscovery", "Consensus", "Cryptography", "Diagnostics",
-                "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
-                "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "Text",
-                "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
-                "Curl", "JWT", "NodeStorage", "Workers",
-            ]),
-        target(
-            "Node/NamespaceHosting",
-            [
-                "API", "Admission", "BackupStorage", "Consensus", "Diagnostics", "DiskIO", "FaultInjection",
-                "Gossip", "HTTP",
-                "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
-                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "RootRuntime", "Reservations", "Store", "TLS", "WAL", "WatchProtocol",
-                "Workers",
-            ]),
-        target(
-            "Node/APIPorts",
-            [
-                "API", "Admission", "Consensus", "ConsulAPI", "Cryptography", "DNS", "EtcdAPI", "GRPC",
-                "Gossip",
-                "HTTP", "HTTPServer", "JSON", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
-                "NodeServices", "NodeSettings", "Platform", "Primitives", "ReplicaRuntime", "Replication",
-                "RootRuntime", "Reservations", "Store", "Telemetry",
+                "API", "Admission", "Clocks", "Consensus", "ConsulAPI", "Diagnostics", "HTTP", "JSON",
+                "Messaging", "NodeServices", "NodeSettings", "NodeStorage", "Platform", "Primitives",
+                "Replication", "Reservations", "Security", "Storage", "Store", "Telemetry", "Transport",
+                "WAL", "Watches",
             ]),
         target(
             "Node/NodeRuntime",
             [
-                "API", "APIPorts", "Admission", "ClusterDiscovery", "Consensus", "Curl", "DiskIO", "HTTP",
-                "HTTPServer", "NamespaceHosting", "NodeCore", "NodeServices", "NodeSettings", "NodeStorage",
-                "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "ReplicaRuntime",
-                "Replication", "RootRuntime", "Store", "TLS", "WAL", "Wire",
+                "API", "Admission", "Clocks", "Consensus", "ConsulAPI", "Curl", "Diagnostics", "EtcdAPI",
+                "HTTP", "JSON", "Messaging", "NodeServices", "NodeSettings", "NodeStorage", "Platform",
+                "Primitives", "ReplicaRuntime", "Replication", "Reservations", "Security", "Storage", "Store",
+                "Telemetry", "Text", "Transport", "WAL", "Watches",
             ]),
 
         // Client library and command line
-        target("Client/ParleyClient", ["Primitives", "Text", "JSON", "Curl", "TLS"]),
-        target("CLI/CLISupport", ["Primitives", "Text", "JSON", "Platform", "ParleyClient", arguments]),
+        target("Client/ParleyClient", ["Curl", "JSON", "Primitives", "Security", "Text"]),
+        target("CLI/CLISupport", ["JSON", "ParleyClient", "Platform", "Primitives", "Text", arguments]),
         target(
             "CLI/Bench",
             [
-                "Primitives", "Text", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
-                "COpenSSL", "CNghttp2",
-                "TLS", arguments,
+                "CLISupport", "CNghttp2", "COpenSSL", "JSON", "Messaging", "ParleyClient", "Platform",
+                "Primitives", "Security", "Telemetry", "Text", arguments,
             ]),
         target(
-            "CLI/EtcdMigration", ["Primitives", "JSON", "Platform", "Curl", "ParleyClient", "CLISupport"]),
+            "CLI/EtcdMigration", ["CLISupport", "Curl", "JSON", "ParleyClient", "Platform", "Primitives"]),
         target(
             "CLI/Commands",
             [
-                "Primitives", "Text", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport",
-                "Bench",
-                "EtcdMigration", "Cryptography", "HTTP", "Curl", "TLS", arguments,
-            ],
-            common + unoptimized),
+                "Bench", "CLISupport", "Curl", "Diagnostics", "EtcdMigration", "HTTP", "JSON", "ParleyClient",
+                "Platform", "Primitives", "Security", "Text", arguments,
+            ], common + unoptimized),
         .systemLibrary(
             name: "CYAML", path: "Sources/CLI/CYAML", pkgConfig: "yaml-0.1",
             providers: [.apt(["libyaml-dev"])]),
         target(
             "CLI/Apply",
             [
-                "Primitives", "Text", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient",
-                "CLISupport",
-                "CYAML",
-            ],
-            common + unoptimized),
+                "API", "CLISupport", "CYAML", "HTTP", "JSON", "ParleyClient", "Platform", "Primitives",
+                "Store", "Text",
+            ], common + unoptimized),
         program(
             "CLI/parley",
             [
-                "Primitives", "Text", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
-                "Commands",
-                arguments, log, "TLS", "Cryptography", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
-                "NodeStorage", "Migration",
-                "Store", "PeerAuthentication", "Diagnostics", "Apply",
-                "JWT",
+                "Admission", "Apply", "CLISupport", "Commands", "Diagnostics", "JSON", "Messaging",
+                "Migration", "NodeRuntime", "NodeServices", "NodeSettings", "NodeStorage", "ParleyClient",
+                "Platform", "Primitives", "Security", "Store", "Telemetry", "Text", arguments, log,
             ]),
 
         // Verification: the same state machines in virtual time, and checkers of client histories
-        target("Verification/Linearizability", ["Primitives", "JSON"], pure),
+        target("Verification/Linearizability", ["JSON", "Primitives"], pure),
         target("Verification/DiskSimulator", ["Primitives", "WAL"], pure),
         target(
             "Verification/Simulator",
             [
-                "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore",
-                "DiskSimulator", "Linearizability", "WatchProtocol", "Watches",
+                "Consensus", "DiskSimulator", "Linearizability", "Primitives", "Replication", "Store", "WAL",
+                "Watches",
             ], pure),
         target("Verification/CSimulation"),
         target("Verification/CSimulationPreload", ["CSimulation"]),
         target(
             "Verification/NodeSimulator",
-            ["Primitives", "JSON", "Platform", "Linearizability", "Simulator", "CSimulation"]),
+            ["CSimulation", "JSON", "Linearizability", "Platform", "Primitives", "Simulator"]),
         program(
             "Verification/parley-lab",
             [
-                "Primitives", "JSON", "Platform", "ParleyClient", "Linearizability", "Simulator",
-                "NodeSimulator", "CLISupport",
-                "Commands",
-                arguments,
+                "CLISupport", "Commands", "JSON", "Linearizability", "NodeSimulator", "ParleyClient",
+                "Platform", "Primitives", "Simulator", arguments,
             ]),
 
         // Tests
-        tests("Primitives", []),
-        tests("Links"),
-        tests("Diagnostics", ["JSON", "Primitives"]),
-        tests("Clocks"),
-        tests("Gossip"),
-        tests("FaultInjection"),
-        tests("JSON"),
-        tests("HTTP"),
-        tests("DNS"),
-        tests("Reservations"),
-        tests("GRPC", ["Primitives", "Reservations"]),
-        tests("Consensus", exclude: ["Scenarios"]),
-        tests("Store"),
-        tests("WAL", ["DiskSimulator", "Consensus", "Primitives"]),
-        tests("Replication", ["Consensus", "Store", "Primitives"]),
-        tests("Wire", ["Clocks", "Replication", "Consensus", "Primitives"]),
-        tests("NodeCore", ["WAL", "Wire", "Replication", "Store", "Consensus", "Primitives"]),
-        tests("Text", []),
-        tests("Platform"),
+        tests("Primitives", ["Primitives"]),
+        tests("Links", ["Messaging", "Primitives"]),
+        tests("Diagnostics", ["Diagnostics", "JSON", "Primitives"]),
+        tests("Clocks", ["Clocks", "Primitives"]),
+        tests("Gossip", ["Messaging", "Primitives"]),
+        tests("FaultInjection", ["Messaging", "Primitives"]),
+        tests("JSON", ["JSON"]),
+        tests("HTTP", ["HTTP", "Primitives"]),
+        tests("DNS", ["ConsulAPI", "Primitives"]),
+        tests("Reservations", ["Primitives", "Reservations"]),
+        tests("GRPC", ["Primitives", "Reservations", "Transport"]),
+        tests("Consensus", ["Consensus", "Primitives"], exclude: ["Scenarios"]),
+        tests("Store", ["Clocks", "Primitives", "Store"]),
+        tests("WAL", ["Consensus", "DiskSimulator", "Primitives", "WAL"]),
+        tests("Replication", ["Consensus", "Primitives", "Replication", "Store"]),
+        tests("Wire", ["Clocks", "Consensus", "Primitives", "Replication"]),
+        tests("NodeCore", ["Consensus", "Primitives", "Replication", "Store", "WAL"]),
+        tests("Text", ["Text"]),
+        tests("Platform", ["Platform", "Primitives"]),
         tests("Workers", ["Platform", "Primitives"]),
-        tests("HTTPServer", ["HTTP", "Platform", "Primitives", "Reservations", "TLS", "Curl"]),
-        tests("Curl", ["PeerTransport", "HTTPServer", "HTTP", "Platform", "Primitives"]),
+        tests(
+            "HTTPServer", ["Curl", "HTTP", "Platform", "Primitives", "Reservations", "Security", "Transport"]),
+        tests("Curl", ["Curl", "HTTP", "Platform", "Primitives", "Transport"]),
         tests(
             "API",
-            [
-                "Clocks", "FaultInjection", "Gossip", "JSON", "HTTP", "Store", "WatchProtocol", "Primitives",
-                "Admission",
-            ]),
-        tests("Watches", ["WatchProtocol", "Store", "JSON", "Primitives"]),
-        tests("JWT", ["Cryptography", "Store", "Primitives"]),
-        tests("Admission", ["Cryptography", "Reservations", "Store", "Primitives"]),
-        tests("ConsulAPI", ["Admission", "Reservations", "Store", "HTTP", "JSON", "Primitives"]),
-        tests("EtcdAPI", ["Admission", "Store", "JSON", "Primitives"]),
-        tests("Telemetry", ["Platform", "Primitives", log]),
+            ["API", "Admission", "Clocks", "HTTP", "JSON", "Messaging", "Primitives", "Store", "Watches"]),
+        tests("Watches", ["JSON", "Primitives", "Store", "Watches"]),
+        tests("JWT", ["Admission", "Primitives", "Security", "Store"]),
+        tests("Admission", ["Admission", "Primitives", "Reservations", "Security", "Store"]),
+        tests(
+            "ConsulAPI", ["Admission", "ConsulAPI", "HTTP", "JSON", "Primitives", "Reservations", "Store"]),
+        tests("EtcdAPI", ["Admission", "EtcdAPI", "JSON", "Primitives", "Store"]),
+        tests("Telemetry", ["Primitives", "Telemetry", log]),
         tests(
             "ParleyClient",
             [
-                "parley", "Bench", "Commands", "CLISupport", "Telemetry", "NodeSettings", "Platform", "JSON",
-                "Primitives",
-                arguments,
+                "Bench", "CLISupport", "Commands", "JSON", "NodeSettings", "ParleyClient", "Platform",
+                "Primitives", "Telemetry", "parley", arguments,
             ]),
         tests(
             "parley-lab",
             [
-                "Commands", "CLISupport", "Simulator", "Linearizability", "ParleyClient", "Platform", "JSON",
+                "parley-lab", "CLISupport", "Commands", "JSON", "Linearizability", "ParleyClient", "Platform",
                 "Primitives",
+                "Simulator",
             ]),
         tests(
             "NodeRuntime",
             [
-                "API", "Admission", "BackupStorage", "Clocks", "ClusterDiscovery", "Consensus",
-                "Cryptography", "Curl", "Diagnostics", "DiskIO", "FaultInjection", "Gossip", "HTTP",
-                "HTTPServer", "JSON", "Links", "Migration", "NamespaceHosting", "NamespaceRuntime",
-                "NodeCore", "NodeServices", "NodeSettings",
-                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "Replication", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol",
-                "Watches", "Wire", "Workers",
+                "API", "Admission", "Clocks", "Consensus", "Curl", "Diagnostics", "HTTP", "JSON", "Messaging",
+                "Migration", "NodeRuntime", "NodeServices", "NodeSettings", "NodeStorage", "Platform",
+                "Primitives", "ReplicaRuntime", "Replication", "Reservations", "Security", "Storage", "Store",
+                "Telemetry", "Transport", "WAL", "Watches",
             ]),
-        tests("Apply", ["CLISupport", "JSON"]),
-        tests("Linearizability", ["JSON", "Primitives"]),
+        tests("Apply", ["Apply", "CLISupport", "JSON"]),
+        tests("Linearizability", ["Linearizability", "Primitives"]),
         tests(
             "Simulator",
             [
-                "Linearizability", "NodeCore", "DiskIO", "Replication", "Wire", "WAL", "Store",
-                "Consensus", "DiskSimulator", "Primitives",
+                "Consensus", "DiskSimulator", "Linearizability", "Primitives", "Replication", "Simulator",
+                "Storage", "Store", "WAL",
             ], exclude: ["RecordedLog.txt"]),
         .testTarget(name: "TidyTests", swiftSettings: testSettings),
     ]

@@ -7,7 +7,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchProtocol
+import Watches
 
 @Suite struct `Audit log` {
     private func requestContext(

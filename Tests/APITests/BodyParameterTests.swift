@@ -10,8 +10,8 @@ struct BodyParameterTests {
         let operations = paths.flatMap { $0.value.members ?? [] }.map(\.value)
         for route in RouteEntry.all {
             let operation = try #require(operations.first { $0["operationId"]?.string == route.name })
-            #expect(route.readsBody == (operation["requestBody"] != nil), "\(route.name)")
-            guard !route.readsBody else { continue }
+            #expect(route.properties.readsBody == (operation["requestBody"] != nil), "\(route.name)")
+            guard !route.properties.readsBody else { continue }
             let target = try #require(operation["x-parley-examples"]?.elements?.first?["target"]?.string)
             let response = immediate(
                 route.method, String(target.prefix { $0 != "?" }), body: #"{"pretty":"maybe"}"#)

@@ -1,11 +1,11 @@
 import API
 import Clocks
-import Gossip
 import HTTP
 import JSON
+import Messaging
 import Primitives
 import Testing
-import WatchProtocol
+import Watches
 
 private struct Surprise: Error {}
 
@@ -76,8 +76,8 @@ private struct Surprise: Error {}
     func `an event carries the vector clock if it fits`(nodes: Int, bytes: Int, fits: Bool) throws {
         let vector = VectorTime(Dictionary(uniqueKeysWithValues: (1...nodes).map { ("n\($0)", 1 << 50) }))
         let stamp = Stamp(lamport: 7, hybrid: HybridTime(WallTime(milliseconds: 5)), vector: vector)
-        var events = Gossip.EventGossip(localID: NodeID(1), process: 9, peers: [], seed: 1, at: .zero)
-        var effects: [Gossip.EventGossip.Effect] = []
+        var events = EventGossip(localID: NodeID(1), process: 9, peers: [], seed: 1, at: .zero)
+        var effects: [EventGossip.Effect] = []
         let payload = [UInt8](repeating: 1, count: bytes)
         let id = try events.publish(
             topic: "t", body: EventStamp.encode(stamp, before: payload), ttl: .seconds(1), at: .zero,
@@ -95,8 +95,8 @@ private struct Surprise: Error {}
 
     @Test func `an event carries the logical timestamps of its publication`() throws {
         let stamp = Stamp(lamport: 7, hybrid: HybridTime(WallTime(milliseconds: 5), 3))
-        var events = Gossip.EventGossip(localID: NodeID(1), process: 9, peers: [], seed: 1, at: .zero)
-        var effects: [Gossip.EventGossip.Effect] = []
+        var events = EventGossip(localID: NodeID(1), process: 9, peers: [], seed: 1, at: .zero)
+        var effects: [EventGossip.Effect] = []
         let news: [UInt8] = [0, 255]
         let id = try events.publish(
             topic: "t", body: EventStamp.encode(stamp, before: news), ttl: .seconds(1), at: .zero,

@@ -1,7 +1,7 @@
 import API
-import FaultInjection
 import HTTP
 import JSON
+import Messaging
 import Primitives
 import Testing
 

@@ -6,7 +6,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchProtocol
+import Watches
 
 /// Returns the watch that a request is parsed into.
 private func watch(_ target: String, _ fields: [String: String] = [:]) throws -> LockWatch {

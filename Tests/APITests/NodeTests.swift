@@ -5,7 +5,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchProtocol
+import Watches
 
 @Suite struct `Node status responses` {
     private func status() -> NodeStatus {

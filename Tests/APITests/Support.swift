@@ -3,9 +3,9 @@
 import API
 import Clocks
 import Foundation
-import Gossip
 import HTTP
 import JSON
+import Messaging
 import Primitives
 import Store
 import Testing

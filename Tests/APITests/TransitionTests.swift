@@ -1,12 +1,12 @@
 import API
 import Clocks
-import Gossip
 import HTTP
 import JSON
+import Messaging
 import Primitives
 import Store
 import Testing
-import WatchProtocol
+import Watches
 
 @Suite struct `Transitions and specifications` {
     private func ask(_ target: String, _ fields: [String: String] = [:]) throws -> TransitionPlan {

@@ -4,7 +4,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchProtocol
+import Watches
 
 /// Returns the watch that a request is parsed into.
 private func watch(

@@ -1,5 +1,5 @@
-import Cryptography
 import Primitives
+import Security
 
 @testable import Admission
 @testable import Store

@@ -2,10 +2,10 @@
 
 import Glibc
 import HTTP
-import HTTPServer
 import Platform
 import Primitives
 import Synchronization
+import Transport
 
 /// Parley's HTTP server with a few fixed responses.
 final class EchoServer: Sendable {

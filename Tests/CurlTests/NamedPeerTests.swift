@@ -1,8 +1,8 @@
 import Glibc
-import PeerTransport
 import Platform
 import Primitives
 import Testing
+import Transport
 
 /// Peers with unresolvable host names are reached at the addresses given to the transport, and only there.
 @Suite(.serialized, .timeLimit(.minutes(1))) struct NamedPeerTests {

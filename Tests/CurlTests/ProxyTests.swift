@@ -1,7 +1,7 @@
-import PeerTransport
 import Platform
 import Primitives
 import Testing
+import Transport
 
 /// Requests through a proxy that passes no upgrades.
 @Suite(.serialized, .timeLimit(.minutes(1))) struct ProxyTests {

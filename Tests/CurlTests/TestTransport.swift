@@ -1,7 +1,7 @@
 import Curl
-import PeerTransport
 import Platform
 import Primitives
+import Transport
 
 /// The root group's transport, which runs while the test waits for a report.
 final class TestTransport {

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import PeerTransport
+@testable import Transport
 
 @Suite struct TransferQueueTests {
     private var queue = TransferQueue()

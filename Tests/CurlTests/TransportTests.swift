@@ -1,8 +1,8 @@
 import Glibc
-import PeerTransport
 import Platform
 import Primitives
 import Testing
+import Transport
 
 /// Requests to peers that have no channels.
 @Suite(.serialized, .timeLimit(.minutes(1))) struct TransportTests {

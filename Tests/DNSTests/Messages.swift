@@ -3,7 +3,7 @@
 import Primitives
 import Testing
 
-@testable import DNS
+@testable import ConsulAPI
 
 private func pair(_ number: Int) -> [UInt8] { [UInt8(number >> 8), UInt8(number & 255)] }
 

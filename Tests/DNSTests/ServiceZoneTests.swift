@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import DNS
+@testable import ConsulAPI
 
 @Suite final class ServiceZoneTests {
     private static let ipv6: [UInt8] = [0xfd] + repeatElement(0, count: 14) + [1]

@@ -1,4 +1,4 @@
-import FaultInjection
+import Messaging
 import Primitives
 import Testing
 

@@ -1,7 +1,7 @@
-import GRPC
 import Primitives
 import Reservations
 import Testing
+import Transport
 
 /// The client side of a connection, which writes HTTP/2 frames without compression.
 private final class Client {

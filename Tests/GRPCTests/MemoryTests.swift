@@ -1,7 +1,7 @@
-import GRPC
 import Primitives
 import Reservations
 import Testing
+import Transport
 
 @Suite final class MemoryTests {
     private let buffers = BufferBudget()

@@ -1,7 +1,7 @@
-import GRPC
 import Primitives
 import Reservations
 import Testing
+import Transport
 
 @Suite struct StreamIDTests {
     @Test func `a connection serves the last stream ID, and does not reuse the first`() {

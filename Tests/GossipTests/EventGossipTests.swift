@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Gossip
+@testable import Messaging
 
 /// Whole clusters under virtual time.
 @Suite struct EventsTests {

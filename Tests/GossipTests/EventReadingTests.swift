@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Gossip
+@testable import Messaging
 
 @Suite struct EventReadingTests {
     /// A node with a store of four events.

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Gossip
+@testable import Messaging
 
 /// Checks that event dissemination matches its specification.
 @Suite struct `Specification of events` {

@@ -2,7 +2,7 @@ import Foundation
 import Primitives
 import Testing
 
-@testable import Gossip
+@testable import Messaging
 
 /// Measures detection and dissemination times.
 @Suite(

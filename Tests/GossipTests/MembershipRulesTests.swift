@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Gossip
+@testable import Messaging
 
 /// Tests of a single node that receives crafted messages.
 @Suite struct MembershipRulesTests {

@@ -2,7 +2,7 @@ import Foundation
 import Primitives
 import Testing
 
-@testable import Gossip
+@testable import Messaging
 
 @Suite struct PhiDetectorTests {
     private func at(_ seconds: Double) -> Instant { Instant(nanoseconds: Int64(seconds * 1e9)) }

@@ -1,6 +1,6 @@
 import Primitives
 
-@testable import Gossip
+@testable import Messaging
 
 /// Nodes under virtual time, on a network that drops, delays, duplicates and reorders datagrams. The seed
 /// determines the run.

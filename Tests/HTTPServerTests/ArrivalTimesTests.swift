@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import HTTPServer
+@testable import Transport
 
 @Suite struct ArrivalTimesTests {
     private func time(_ milliseconds: Int) -> Instant { .zero + .milliseconds(milliseconds) }

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import TLS
+@testable import Security
 
 struct AuthorityChainTests {
     private static func secret(_ lines: String...) throws -> ClusterSecret {

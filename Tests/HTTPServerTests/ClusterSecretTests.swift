@@ -1,10 +1,10 @@
 import Curl
 import Glibc
-import HTTPServer
 import Platform
 import Primitives
-import TLS
+import Security
 import Testing
+import Transport
 
 /// A node's secret file, and its credentials.
 private final class SecretNode {

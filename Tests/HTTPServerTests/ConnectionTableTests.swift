@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HTTPServer
+@testable import Transport
 
 @Suite struct ConnectionTableTests {
     /// A poller's token has 24 bits of the generation.

@@ -1,11 +1,11 @@
 import Curl
 import Glibc
 import HTTP
-import HTTPServer
 import Platform
 import Primitives
-import TLS
+import Security
 import Testing
+import Transport
 
 /// A directory with an authority's certificates, as `parley certs` writes them.
 private final class Certificates {

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import HTTPServer
+@testable import Transport
 
 @Suite struct FlushBatchTests {
     @Test(arguments: [(1, 0), (127, 0), (200, 12), (20_000, 20)])

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import HTTPServer
+@testable import Transport
 
 @Suite struct HandshakeQueueTests {
     @Test(arguments: [(0, [1, 4, 2, 3]), (2, [3, 4, 2, 1])])

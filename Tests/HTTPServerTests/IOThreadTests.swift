@@ -1,10 +1,10 @@
 import Glibc
 import HTTP
-import HTTPServer
 import Platform
 import Primitives
 import Reservations
 import Testing
+import Transport
 
 /// Resets its wake-up in each turn.
 private final class IdleLoop: NestedLoop {

@@ -1,7 +1,7 @@
 import HTTP
-import HTTPServer
 import Reservations
 import Testing
+import Transport
 
 @Suite struct MemoryTests {
     private func upload(_ length: Int, to path: String = "/x", _ field: String = "") -> String {

@@ -1,10 +1,10 @@
 import Glibc
 import HTTP
-import HTTPServer
 import Platform
 import Primitives
 import Reservations
 import Testing
+import Transport
 
 @Suite(.serialized, .timeLimit(.minutes(1))) struct ResourceTests {
     @Test func `idle connections cause no busy polling and are closed after the idle timeout`() throws {

@@ -1,9 +1,9 @@
 import Glibc
 import HTTP
-import HTTPServer
 import Platform
 import Primitives
 import Testing
+import Transport
 
 @Suite(.serialized, .timeLimit(.minutes(1))) struct ServerTests {
     @Test(arguments: ioThreadCounts)

@@ -2,12 +2,12 @@
 
 import Glibc
 import HTTP
-import HTTPServer
 import Platform
 import Primitives
 import Reservations
+import Security
 import Synchronization
-import TLS
+import Transport
 
 /// The numbers of I/O threads with which a behaviour must be the same.
 let ioThreadCounts = [0, 2]

@@ -1,9 +1,9 @@
-import Cryptography
 import Primitives
+import Security
 import Store
 import Testing
 
-@testable import JWT
+@testable import Admission
 
 private func unsigned(_ claims: String, header: String = #"{"alg":"RS256"}"#) -> [UInt8] {
     var text: [UInt8] = []

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Links
+@testable import Messaging
 
 /// Checks that broadcast matches its specification, by feeding a node messages in any order and recording
 /// their state transitions.

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Links
+@testable import Messaging
 
 @Suite struct BroadcastTests {
     /// Broadcasts at random. With crashes, a minority of the nodes crash in the middle of a step.

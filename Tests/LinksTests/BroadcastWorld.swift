@@ -1,6 +1,6 @@
 import Primitives
 
-@testable import Links
+@testable import Messaging
 
 /// Nodes that broadcast over the links of a ``LinkWorld``.
 struct BroadcastWorld {

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Links
+@testable import Messaging
 
 @Suite struct SipHashTests {
     @Test func `SipHash tags match the reference implementation's vectors`() {

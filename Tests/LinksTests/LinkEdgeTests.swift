@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Links
+@testable import Messaging
 
 /// Tests of a link's handling of invalid payloads, its limits and its timers.
 @Suite struct LinkEdgeTests {

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Links
+@testable import Messaging
 
 /// Returns a message that contains its own number.
 func labelled(_ number: Int, size: Int = 0) -> [UInt8] {

@@ -1,6 +1,6 @@
 import Primitives
 
-@testable import Links
+@testable import Messaging
 
 /// Fully connected nodes under virtual time, on a network that drops, duplicates and delays payloads.
 struct LinkWorld {

@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 import Testing
 
-@testable import NodeCore
+@testable import Replication
 
 @Suite struct AppendSequencerTests {
     private func append(to peer: UInt64) -> Message {

@@ -2,7 +2,7 @@ import Primitives
 import Testing
 import WAL
 
-@testable import NodeCore
+@testable import Replication
 
 /// Drives the bootstrap protocol by hand, to test which nodes may vote and when.
 @Suite struct BootstrapTests {

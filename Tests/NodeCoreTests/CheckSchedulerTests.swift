@@ -1,5 +1,5 @@
-import NodeCore
 import Primitives
+import Replication
 import Testing
 
 @testable import Store

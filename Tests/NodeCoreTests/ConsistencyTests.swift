@@ -1,11 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 /// Nodes whose disks, network and hashing take no time.
 private final class Cluster {

@@ -1,8 +1,7 @@
 import Primitives
-import Replication
 import Testing
 
-@testable import NodeCore
+@testable import Replication
 
 struct DistantLinkTests {
     private func note(_ number: UInt64, bytes: Int = 1) -> PeerMessage {

@@ -1,11 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 /// Three nodes whose links take a millisecond and whose disks are instant, except for one that hangs.
 private struct Trio {

@@ -1,12 +1,10 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
 import WAL
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 /// Tests how node 1 handles messages from other histories.
 @Suite struct HistoryGuardTests {

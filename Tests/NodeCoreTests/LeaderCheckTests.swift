@@ -1,11 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 /// Node 1 of three, with the time and its peers' side of the exchange.
 struct DrivenNode {

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import NodeCore
+@testable import Replication
 
 @Suite struct LinkLatencyTests {
     private func transferTime(after samples: Int...) -> Int64 {

@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 import Testing
 
-@testable import NodeCore
+@testable import Replication
 
 @Suite struct LostTailCheckTests {
     private func position(_ index: UInt64) -> LogPosition {

@@ -1,11 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 private func put(_ key: String, _ value: String, number: UInt64) -> Command {
     Command(

@@ -2,7 +2,7 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeCore
+@testable import Replication
 
 private let n1 = NodeID(1)
 private let n2 = NodeID(2)

@@ -2,7 +2,7 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeCore
+@testable import Replication
 
 @Suite struct RecoveryPlannerTests {
     private let group = GroupID(7)

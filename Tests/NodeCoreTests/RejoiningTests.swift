@@ -1,11 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 /// Tests a node that has lost its disk and receives everything later than it requests it.
 @Suite struct RejoiningTests {

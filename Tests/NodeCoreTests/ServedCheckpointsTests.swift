@@ -1,10 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
 
-@testable import NodeCore
+@testable import Replication
 
 /// Tests corruption that is detected while a checkpoint is served to a peer.
 @Suite struct ServedCheckpointsTests {

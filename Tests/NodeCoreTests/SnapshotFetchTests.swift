@@ -1,11 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 @Suite struct SnapshotFetchTests {
     private static let voters = (1...3).map { NodeID($0) }

@@ -3,7 +3,7 @@ import Primitives
 import Testing
 import WAL
 
-@testable import NodeCore
+@testable import Replication
 
 /// Tests how long a starting node waits for its peers' replies.
 @Suite struct StaleDiskCheckTests {

@@ -1,11 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 @Suite struct StaleTransferTests {
     @Test(arguments: [(UInt64(0), Role.candidate), (8, .candidate), (9, .follower), (80, .follower)])

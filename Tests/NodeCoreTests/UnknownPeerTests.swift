@@ -1,11 +1,9 @@
 import Consensus
 import Primitives
-import Replication
 import Store
 import Testing
-import Wire
 
-@testable import NodeCore
+@testable import Replication
 
 /// Tests a node whose member list is outdated.
 @Suite struct UnknownPeerTests {

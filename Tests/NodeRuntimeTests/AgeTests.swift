@@ -1,4 +1,4 @@
-import Cryptography
+import Security
 import Testing
 
 /// Key pairs from `age-keygen`.

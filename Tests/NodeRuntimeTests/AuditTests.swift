@@ -7,7 +7,7 @@ import Primitives
 import Store
 import Synchronization
 import Testing
-import WatchProtocol
+import Watches
 
 @testable import NodeServices
 @testable import NodeSettings

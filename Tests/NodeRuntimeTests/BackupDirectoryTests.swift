@@ -1,7 +1,7 @@
 import Platform
 import Testing
 
-@testable import BackupStorage
+@testable import Storage
 
 @Suite struct BackupDirectoryTests {
     @Test(arguments: ["s3:/bucket", "S3:bucket", "https:/host/bucket"])

@@ -4,8 +4,8 @@ import Primitives
 import Store
 import Testing
 
-@testable import BackupStorage
 @testable import NodeStorage
+@testable import Storage
 
 @Suite struct BackupRepositoryTests {
     private let directory: TemporaryDirectory

@@ -1,17 +1,15 @@
 import Consensus
-import Cryptography
-import DiskIO
 import Platform
 import Primitives
+import Security
 import Store
 import Testing
 import WAL
-import Workers
 
-@testable import BackupStorage
 @testable import NodeSettings
 @testable import NodeStorage
 @testable import ReplicaRuntime
+@testable import Storage
 
 private func minute(_ number: Int) -> WallTime {
     WallTime(milliseconds: 1_800_000_000_000 + Int64(number) * 60_000)

@@ -1,13 +1,12 @@
 import Consensus
-import DiskIO
-import HTTPServer
-import NodeCore
 import Platform
 import Primitives
+import Replication
+import Storage
 import Store
 import Testing
+import Transport
 import WAL
-import Workers
 
 @testable import ReplicaRuntime
 

@@ -2,8 +2,8 @@ import Platform
 import Primitives
 import Testing
 
+@testable import NodeRuntime
 @testable import NodeSettings
-@testable import RootRuntime
 
 @Suite(.timeLimit(.minutes(1))) struct DNSResolverTests {
     private struct Found: Sendable, Equatable {

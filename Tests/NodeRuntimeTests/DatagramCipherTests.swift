@@ -1,6 +1,6 @@
-import Cryptography
-import Links
+import Messaging
 import Primitives
+import Security
 import Testing
 
 @testable import NodeServices

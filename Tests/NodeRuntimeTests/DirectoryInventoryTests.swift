@@ -2,7 +2,7 @@ import Platform
 import Primitives
 import Testing
 
-@testable import NamespaceHosting
+@testable import NodeRuntime
 @testable import NodeSettings
 @testable import NodeStorage
 

@@ -1,8 +1,8 @@
 import Primitives
 import Testing
 
-@testable import NamespaceHosting
-@testable import Workers
+@testable import NodeRuntime
+@testable import Platform
 
 @Suite(.timeLimit(.minutes(1))) struct EventLoopTests {
     @Test(arguments: [

@@ -1,11 +1,10 @@
 import API
 import Diagnostics
 import HTTP
-import HTTPServer
 import NodeServices
-import PeerAuthentication
-import TLS
+import Security
 import Testing
+import Transport
 
 @testable import NodeSettings
 

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import NamespaceHosting
+@testable import NodeRuntime
 
 @Suite struct FanOutLimiterTests {
     @Test func `an owner's burst waits in order, and does not delay another owner`() {

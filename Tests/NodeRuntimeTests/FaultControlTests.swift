@@ -1,6 +1,6 @@
 import API
-import FaultInjection
 import HTTP
+import Messaging
 import Primitives
 import Testing
 

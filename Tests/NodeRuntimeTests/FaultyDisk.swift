@@ -1,8 +1,8 @@
 // A disk that fails or stalls on demand, with real files behind it.
 
-import DiskIO
 import Platform
 import Primitives
+import Storage
 import Synchronization
 import WAL
 

@@ -1,16 +1,15 @@
 import Consensus
-import Cryptography
-import DiskIO
-import NodeCore
 import Platform
 import Primitives
+import Replication
+import Security
 import Store
 import Testing
 import WAL
 
-@testable import BackupStorage
 @testable import NodeSettings
 @testable import NodeStorage
+@testable import Storage
 
 private let cluster: ClusterID = ClusterID(7)
 

@@ -3,10 +3,10 @@ import Platform
 import Primitives
 import Testing
 
-@testable import BackupStorage
 @testable import NodeSettings
 @testable import NodeStorage
 @testable import ReplicaRuntime
+@testable import Storage
 @testable import Store
 
 @Suite struct IncrementalBackupTests {

@@ -5,9 +5,9 @@ import Replication
 import Store
 import Testing
 
+@testable import NodeRuntime
 @testable import NodeServices
 @testable import ReplicaRuntime
-@testable import RootRuntime
 
 @Suite struct LinkInboxTests {
     private let inboxes = LinkInboxes()

@@ -1,4 +1,4 @@
-import Links
+import Messaging
 import Primitives
 import Testing
 

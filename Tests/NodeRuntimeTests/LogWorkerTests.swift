@@ -1,11 +1,10 @@
 import Consensus
-import DiskIO
-import NodeCore
 import Platform
 import Primitives
+import Replication
+import Storage
 import Testing
 import WAL
-import Workers
 
 @testable import NodeServices
 @testable import ReplicaRuntime

@@ -3,7 +3,7 @@ import Primitives
 import Reservations
 import Testing
 
-@testable import NamespaceHosting
+@testable import NodeRuntime
 
 @Suite struct MergeQueueTests {
     private typealias Claim = MergeQueue<Int>.Claim

@@ -7,10 +7,10 @@ import Replication
 import Store
 import Testing
 
+@testable import NodeRuntime
 @testable import NodeServices
 @testable import NodeSettings
 @testable import ReplicaRuntime
-@testable import RootRuntime
 
 @Suite struct RosterTests {
     private let three = [

@@ -3,8 +3,8 @@ import Platform
 import Primitives
 import Testing
 
-@testable import BackupStorage
 @testable import NodeStorage
+@testable import Storage
 @testable import Store
 
 /// A location in which `shop` exists from second 10 to 20 with two shards, and from 30 to 40 without.

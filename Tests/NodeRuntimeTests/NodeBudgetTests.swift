@@ -1,4 +1,3 @@
-import NodeCore
 import Platform
 import Primitives
 import Replication

@@ -1,8 +1,8 @@
 import Primitives
 import Testing
 
-@testable import BackupStorage
 @testable import NodeStorage
+@testable import Storage
 
 @Suite struct OldSiteWatchTests {
     private let id = HistoryID(1)

@@ -1,11 +1,11 @@
-import Cryptography
 import Platform
 import Primitives
+import Security
 import Store
 import Testing
 
+@testable import NodeRuntime
 @testable import NodeServices
-@testable import RootRuntime
 
 @Suite struct `Passwords` {
     private static func bytes(_ text: String) -> Redacted { Redacted(Array(text.utf8)) }

@@ -1,7 +1,7 @@
 import API
-import HTTPServer
 import Telemetry
 import Testing
+import Transport
 
 @testable import ReplicaRuntime
 

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import PeerAuthentication
+@testable import NodeServices
 
 @Suite struct PeerSecretTests {
     private func summary(_ text: String, _ createdAt: Int64, isConfidential: Bool = false)

@@ -1,12 +1,11 @@
-import DiskIO
 import Glibc
 import Migration
 import Platform
 import Testing
 import WAL
 
-@testable import BackupStorage
 @testable import NodeStorage
+@testable import Storage
 
 @Suite struct FilePermissionTests {
     private let directory: TemporaryDirectory

@@ -2,7 +2,7 @@ import Glibc
 import Testing
 import WAL
 
-@testable import DiskIO
+@testable import Storage
 
 @Suite struct PosixDiskTests {
     private let disk = PosixDisk()

@@ -2,8 +2,8 @@ import Platform
 import Primitives
 import Testing
 
-@testable import BackupStorage
 @testable import NodeStorage
+@testable import Storage
 @testable import Store
 
 @Suite struct RecentBackupsTests {

@@ -1,8 +1,8 @@
 import HTTP
-import HTTPServer
 import Primitives
 import Store
 import Testing
+import Transport
 
 @testable import NodeServices
 

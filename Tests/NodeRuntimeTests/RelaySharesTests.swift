@@ -1,7 +1,7 @@
 import Admission
 import Testing
 
-@testable import NamespaceHosting
+@testable import NodeRuntime
 
 @Suite struct RelaySharesTests {
     @Test func `a client that fills the relay leaves room for other clients and namespaces`() {

@@ -2,7 +2,7 @@ import HTTP
 import JSON
 import Testing
 
-@testable import NamespaceHosting
+@testable import NodeRuntime
 
 @Suite struct ResponseMonitorTests {
     private func isUnconfirmed(_ monitor: ResponseMonitor, reporting sent: UInt64?) -> Bool {

@@ -1,9 +1,8 @@
 import Consensus
-import DiskIO
-import NodeCore
 import Platform
 import Primitives
 import Replication
+import Storage
 import Store
 import Testing
 import WAL

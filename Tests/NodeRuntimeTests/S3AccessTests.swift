@@ -2,7 +2,7 @@ import Primitives
 import Synchronization
 import Testing
 
-@testable import BackupStorage
+@testable import Storage
 
 /// These tests only evaluate variables and caches. None sends a request.
 @Suite struct S3AccessTests {

@@ -1,7 +1,7 @@
 import Testing
 
-@testable import BackupStorage
 @testable import Curl
+@testable import Storage
 
 @Suite struct S3ResponseTests {
     private static let listing: String = """

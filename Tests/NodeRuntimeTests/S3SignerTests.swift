@@ -2,7 +2,7 @@ import Curl
 import Primitives
 import Testing
 
-@testable import BackupStorage
+@testable import Storage
 
 @Suite struct S3SignerTests {
     @Test func `a query with a plus sign gets the same signature as from botocore`() {

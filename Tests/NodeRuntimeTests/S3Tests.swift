@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import BackupStorage
+@testable import Storage
 
 @Suite struct S3Tests {
     private func location(_ url: String, _ variables: [String: String] = [:]) throws -> String {

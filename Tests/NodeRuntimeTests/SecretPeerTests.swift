@@ -1,13 +1,12 @@
 import API
 import HTTP
-import HTTPServer
 import NodeServices
 import NodeSettings
-import PeerAuthentication
 import Store
 import Testing
+import Transport
 
-@testable import TLS
+@testable import Security
 
 /// Whom a node without data accepts as a peer.
 @Suite struct SecretPeerTests {

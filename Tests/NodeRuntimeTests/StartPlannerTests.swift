@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import ClusterDiscovery
+@testable import NodeServices
 @testable import NodeSettings
 
 @Suite struct StartPlannerTests {
@@ -28,7 +28,7 @@ import Testing
 
     private func plan(
         _ configuration: NodeConfiguration, _ views: [ClusterView], callers: [String] = [],
-        others: ProbeResult = .unreachable("refused")
+        others: PeerProbeResult = .unreachable("refused")
     ) throws -> StartPlan {
         let cluster = try views.first?.cluster ?? MemberList(configuration).cluster
         let callers = callers.map { Seed(url: Self.url($0), source: .caller(cluster)) }

@@ -1,5 +1,5 @@
 import Primitives
-import TLS
+import Security
 import Testing
 
 @testable import NodeSettings

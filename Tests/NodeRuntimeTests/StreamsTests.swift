@@ -2,7 +2,7 @@ import API
 import Primitives
 import Store
 import Testing
-import WatchProtocol
+import Watches
 
 @testable import NodeServices
 @testable import ReplicaRuntime

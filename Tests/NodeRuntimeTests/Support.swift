@@ -2,18 +2,16 @@
 
 import API
 import Consensus
-import DiskIO
 import Glibc
 import HTTP
-import NodeCore
 import NodeSettings
 import Platform
 import Primitives
 import Replication
+import Storage
 import Store
 import Testing
 import WAL
-import Workers
 
 @testable import NodeServices
 @testable import ReplicaRuntime

@@ -3,9 +3,9 @@ import Primitives
 import Store
 import Testing
 
-@testable import BackupStorage
 @testable import NodeStorage
 @testable import ReplicaRuntime
+@testable import Storage
 
 /// A log whose entry number `n` sets the key `n` to `label`, at second `n` after `start`.
 struct TestLog {

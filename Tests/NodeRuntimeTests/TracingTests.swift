@@ -1,12 +1,13 @@
+// Tests the logging of traced requests and the timings for `?explain`.
+
 import Consensus
 import HTTP
-import HTTPServer
 import Primitives
 import Replication
 import Store
 import Testing
+import Transport
 
-// Tests the logging of traced requests and the timings for `?explain`.
 @testable import API
 @testable import NodeSettings
 @testable import ReplicaRuntime

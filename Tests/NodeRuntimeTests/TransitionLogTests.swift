@@ -1,11 +1,10 @@
 import API
 import Clocks
-import Gossip
-import HTTPServer
+import Messaging
 import Primitives
 import Store
 import Testing
-import WatchProtocol
+import Transport
 import Watches
 
 @testable import ReplicaRuntime

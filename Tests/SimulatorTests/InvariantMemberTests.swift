@@ -1,6 +1,5 @@
 import Consensus
 import DiskSimulator
-import NodeCore
 import Primitives
 import Replication
 import Testing

@@ -1,7 +1,6 @@
 // Violates the watch invariant by giving a node a store that differs from the committed entries.
 
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 import Store

@@ -1,10 +1,9 @@
 import Consensus
-import DiskIO
 import DiskSimulator
 import Glibc
-import NodeCore
 import Primitives
 import Replication
+import Storage
 import Store
 import Testing
 import WAL

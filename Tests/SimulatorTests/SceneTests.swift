@@ -1,5 +1,4 @@
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 import Testing

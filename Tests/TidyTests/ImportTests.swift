@@ -6,19 +6,37 @@ import Testing
 /// The directories of `Sources`. A target may depend only on targets of its own or an earlier one.
 private let layers = ["Core", "Server", "Client", "Node", "CLI", "Verification"]
 
-/// The targets that may import each module of the toolchain.
+/// The directories that have rules of their own, in place of those of their target.
+private let parts: Set<String> = Set(
+    (Array(onlyIn.keys) + toolchain.values.joined() + requestPath).filter { $0.contains("/") } + [
+        "Admission/JWT"
+    ])
+
+extension SourceFile {
+    fileprivate var part: String {
+        let directory = path.split(separator: "/").dropFirst(2).prefix(2).joined(separator: "/")
+        return parts.contains(directory) ? directory : target
+    }
+}
+
+/// The targets and parts that may import each module of the toolchain.
 private let toolchain: [String: Set<String>] = [
     "FoundationEssentials": ["ParleyClient", "Text"],
     "Glibc": [
-        "Apply", "BackupStorage", "Bench", "CLISupport", "Commands", "Curl", "DiskIO", "EtcdMigration",
-        "HTTPServer", "NodeServices", "NodeSettings", "NodeSimulator", "NodeStorage", "ParleyClient",
-        "PeerAuthentication", "Platform", "TLS", "Telemetry", "parley", "parley-lab",
+        "Apply", "Storage/BackupStorage", "Bench", "CLISupport", "Commands", "Curl", "Storage/DiskIO",
+        "EtcdMigration",
+        "Transport/HTTPServer", "NodeServices", "NodeSettings", "NodeSimulator", "NodeStorage",
+        "ParleyClient",
+        "NodeServices/PeerAuthentication", "Platform", "Security/TLS", "Telemetry", "parley", "parley-lab",
     ],
     "Synchronization": [
-        "Admission", "BackupStorage", "Bench", "CLISupport", "ClusterDiscovery", "Commands", "GRPC",
-        "HTTPServer", "NamespaceHosting", "NodeServices", "NodeSettings", "NodeSimulator", "NodeStorage",
-        "ParleyClient", "PeerAuthentication", "Platform", "ReplicaRuntime", "Reservations", "RootRuntime",
-        "TLS", "Telemetry", "Workers", "parley-lab",
+        "Admission", "Storage/BackupStorage", "Bench", "CLISupport", "NodeServices/ClusterDiscovery",
+        "Commands", "Transport/GRPC",
+        "Transport/HTTPServer", "NodeRuntime/NamespaceHosting", "NodeServices", "NodeSettings",
+        "NodeSimulator", "NodeStorage",
+        "ParleyClient", "NodeServices/PeerAuthentication", "Platform", "ReplicaRuntime", "Reservations",
+        "NodeRuntime/RootRuntime",
+        "Security/TLS", "Telemetry", "Platform/Workers", "parley-lab",
     ],
 ]
 
@@ -29,11 +47,11 @@ private let onlyIn: [String: [String: Set<String>]] = [
         "Glibc": ["ClusterKeys.swift"], "Synchronization": ["NodeBackups.swift", "StandbySettings.swift"],
     ],
     "NodeStorage": ["Glibc": ["BackupInput.swift", "ExistingBackups.swift"]],
-    "PeerAuthentication": [
+    "NodeServices/PeerAuthentication": [
         "Glibc": ["SecretReloader.swift"], "Synchronization": ["PeerKeyring.swift", "SecretReloader.swift"],
         "Curl": ["PeerCredentials.swift", "SecretClient.swift", "SecretExchange.swift"],
     ],
-    "ClusterDiscovery": [
+    "NodeServices/ClusterDiscovery": [
         "Synchronization": ["Discovery.swift"], "Curl": ["PeerProbe.swift", "OlderPeers+Probe.swift"],
     ],
     "NodeServices": [
@@ -48,19 +66,19 @@ private let onlyIn: [String: [String: Set<String>]] = [
         "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],
     "ReplicaRuntime": ["Synchronization": ["DigestJob.swift"]],
-    "NamespaceHosting": ["Synchronization": ["Published.swift", "LoopThread.swift"]],
+    "NodeRuntime/NamespaceHosting": ["Synchronization": ["Published.swift", "LoopThread.swift"]],
     "Admission": [
         "Synchronization": [
             "ClientUsage.swift", "QueueMemory.swift", "RateLimiter.swift", "ResponseMemory.swift",
         ]
     ],
-    "RootRuntime": [
+    "NodeRuntime/RootRuntime": [
         "Curl": ["IssuerClient.swift"],
         "Synchronization": ["ReadmissionRequester.swift", "CertificateRenewer.swift", "PasswordJob.swift"],
     ],
-    "APIPorts": ["Synchronization": ["EtcdLogins.swift"]],
+    "NodeRuntime/APIPorts": ["Synchronization": ["EtcdLogins.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
-    "BackupStorage": [
+    "Storage/BackupStorage": [
         "Glibc": [
             "BackupDirectory.swift", "BackupFileSource.swift", "LocationIdentity.swift",
             "S3Credentials.swift",
@@ -77,7 +95,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     // Reads the process environment.
     "Curl": ["Glibc": ["ClientFiles.swift"]],
     // One system call per readable or writable socket; a wrapper would add nothing.
-    "HTTPServer": [
+    "Transport/HTTPServer": [
         "Glibc": ["HTTPServer+Sockets.swift", "Acceptor.swift"],
         "Synchronization": [
             "AccountTable.swift", "ConnectionAccount.swift", "ConnectionHandle.swift", "IOThreadPool.swift",
@@ -90,8 +108,10 @@ private let onlyIn: [String: [String: Set<String>]] = [
 
 /// The targets outside `Core` that ordinary requests pass through. Foundation is too slow for them.
 private let requestPath: Set<String> = [
-    "HTTPServer", "GRPC", "DNS", "Reservations", "Admission", "API", "EtcdAPI", "ConsulAPI", "APIPorts",
-    "PeerTransport", "ReplicaRuntime", "NamespaceRuntime", "NamespaceHosting",
+    "Transport/HTTPServer", "Transport/GRPC", "ConsulAPI/DNS", "Reservations", "Admission", "API", "EtcdAPI",
+    "ConsulAPI", "NodeRuntime/APIPorts",
+    "Transport/PeerTransport", "ReplicaRuntime", "ReplicaRuntime/NamespaceRuntime",
+    "NodeRuntime/NamespaceHosting",
 ]
 
 @Suite struct ImportTests {
@@ -149,11 +169,11 @@ private let requestPath: Set<String> = [
     @Test func `no file imports a module that its target is not allowed to use`() {
         expectNone(
             Self.imports.filter { found in
-                let target = found.file.target
-                if let files = onlyIn[target]?[found.module] { return !files.contains(found.file.name) }
+                let (target, part) = (found.file.target, found.file.part)
+                if let files = onlyIn[part]?[found.module] { return !files.contains(found.file.name) }
                 guard let dependencies = Self.targets[target]?.dependencies else { return false }
                 return !dependencies.contains(found.module)
-                    && toolchain[found.module]?.contains(target) != true
+                    && toolchain[found.module]?.contains(part) != true
             }.map { "\($0.file.path):\($0.line): \($0.file.target) may not import \($0.module) here" })
     }
 
@@ -163,7 +183,7 @@ private let requestPath: Set<String> = [
             Self.imports.filter { found in
                 guard found.module.hasPrefix("Foundation") || found.module == "Text" else { return false }
                 return !["FoundationEssentials", "Text"].contains(found.module)
-                    || found.file.path.contains("Sources/Core/") || requestPath.contains(found.file.target)
+                    || found.file.path.contains("Sources/Core/") || requestPath.contains(found.file.part)
             }.map { "\($0.file.path):\($0.line): \($0.module)" })
     }
 
@@ -173,10 +193,13 @@ private let requestPath: Set<String> = [
             let used = Set(Self.imports.filter { $0.file.target == target }.map(\.module))
             // C targets have no imports to check.
             guard !used.isEmpty else { continue }
-            let allowed = declared.dependencies + toolchain.filter { $0.value.contains(target) }.keys
-            for module in allowed where !used.contains(module) {
+            for module in declared.dependencies where !used.contains(module) {
                 unused.append("\(target) does not use \(module)")
             }
+        }
+        for (module, allowed) in toolchain {
+            let users = Self.imports.filter { $0.module == module }.map(\.file.part)
+            unused += allowed.subtracting(users).map { "\($0) does not use \(module)" }
         }
         expectNone(unused)
     }

@@ -7,7 +7,6 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchProtocol
 
 @testable import Watches
 

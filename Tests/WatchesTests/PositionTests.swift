@@ -2,7 +2,6 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchProtocol
 import Watches
 
 @Suite struct StreamPositionTests {

@@ -5,7 +5,6 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchProtocol
 import Watches
 
 /// A change to one key.

@@ -5,7 +5,6 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchProtocol
 
 @testable import Watches
 

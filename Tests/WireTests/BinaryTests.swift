@@ -1,10 +1,9 @@
 import Clocks
 import Consensus
 import Primitives
-import Replication
 import Testing
 
-@testable import Wire
+@testable import Replication
 
 struct BinaryTests {
     @Test(arguments: samples)

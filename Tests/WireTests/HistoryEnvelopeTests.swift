@@ -1,7 +1,6 @@
 import Primitives
 import Replication
 import Testing
-import Wire
 
 @Suite struct HistoryEnvelopeTests {
     private func envelope(_ level: FormatLevel, _ stamp: HistoryStamp, _ unapplied: HistoryID?) -> Envelope {

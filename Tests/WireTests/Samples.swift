@@ -1,8 +1,7 @@
 import Consensus
 import Primitives
-import Replication
 
-@testable import Wire
+@testable import Replication
 
 /// A message, its description and its golden bytes, written by hand from the format's specification.
 struct Sample: CustomStringConvertible, Sendable {

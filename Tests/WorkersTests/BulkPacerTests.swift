@@ -2,7 +2,7 @@ import Primitives
 import Synchronization
 import Testing
 
-@testable import Workers
+@testable import Platform
 
 @Suite struct BulkPacerTests {
     private final class Node: Sendable {

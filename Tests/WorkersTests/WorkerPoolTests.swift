@@ -1,7 +1,6 @@
 import Platform
 import Primitives
 import Testing
-import Workers
 
 private struct Steps: PoolWorker {
     let body: @Sendable () -> Instant?

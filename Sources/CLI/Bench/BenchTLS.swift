@@ -5,7 +5,7 @@ import COpenSSL
 import Glibc
 import Platform
 import Primitives
-import TLS
+import Security
 
 /// The trusted CAs and the client certificate that the environment specifies.
 final class BenchTLSContext {

@@ -1,7 +1,7 @@
 // Benchmarks a link, Parley's datagram messaging channel between two nodes. The two ends run in two threads,
 // over loopback UDP. Measures throughput, latency and CPU cost.
 
-import Links
+import Messaging
 import Platform
 import Primitives
 import Synchronization

@@ -2,7 +2,7 @@ import ArgumentParser
 import CLISupport
 import Glibc
 import JSON
-import Links
+import Messaging
 import Platform
 import Primitives
 import Telemetry

@@ -11,7 +11,7 @@ package enum Terminal {
     // Safe without a lock: the variable is set before any other thread starts.
     nonisolated(unsafe) package static var continuesOnBrokenPipe = false
 
-    /// Keeps a file or socket from taking the number of a closed standard stream. Using that stream still fails.
+    /// Keeps files and sockets off the number of a closed standard stream. Using that stream still fails.
     package static func reserveStandardStreams() {
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
             _ = open("/dev/null", descriptor == STDIN_FILENO ? O_WRONLY : O_RDONLY)

@@ -1,7 +1,7 @@
 import ArgumentParser
 import CLISupport
 import Commands
-import PeerAuthentication
+import NodeServices
 import Platform
 import Primitives
 

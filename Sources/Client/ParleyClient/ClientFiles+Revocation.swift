@@ -1,5 +1,5 @@
 import Curl
-import TLS
+import Security
 
 extension ClientFiles {
     /// Checks each server against the CRLs in the CA file before a request is sent.

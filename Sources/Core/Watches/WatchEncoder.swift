@@ -3,7 +3,6 @@
 import JSON
 import Primitives
 import Store
-import WatchProtocol
 
 /// The changes of one revision that are sent together on a stream. Each change is paired with the index of
 /// the watched range that it matched.

@@ -2,7 +2,6 @@
 
 import Primitives
 import Store
-import WatchProtocol
 
 extension WatchTable {
     /// Schedules a stream's next deadline in the timer wheel.

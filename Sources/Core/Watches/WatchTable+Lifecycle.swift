@@ -2,7 +2,6 @@
 
 public import Primitives
 public import Store
-public import WatchProtocol
 
 extension WatchTable {
     /// Opens a stream. `token` is the caller's id for the stream and must be unique among open streams. The

@@ -2,7 +2,6 @@
 
 public import Primitives
 public import Store
-import WatchProtocol
 
 extension WatchTable {
     /// Sends new changes, catch-up data and heartbeats to the streams. One call does a bounded amount of

@@ -4,7 +4,6 @@
 
 import Primitives
 import Store
-import WatchProtocol
 
 /// Reads a stream's initial items incrementally from a copy of the keyspace.
 struct SnapshotReader: Sendable {

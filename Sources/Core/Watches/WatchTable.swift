@@ -2,7 +2,6 @@
 
 public import Primitives
 import Store
-public import WatchProtocol
 
 /// An action for the table's owner to perform. Effects must be performed in order.
 public enum WatchEffect: Sendable, Equatable {

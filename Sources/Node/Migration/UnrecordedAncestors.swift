@@ -1,4 +1,4 @@
-package import BackupStorage
+package import Storage
 
 /// Returns whether a cluster may continue an earlier one that is not among its recorded ancestors.
 ///

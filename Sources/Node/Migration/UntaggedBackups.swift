@@ -1,5 +1,5 @@
-package import BackupStorage
 package import Primitives
+package import Storage
 package import Store
 
 /// The scheduled backups of releases that wrote no history into their files or names.

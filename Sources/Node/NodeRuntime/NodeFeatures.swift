@@ -1,9 +1,6 @@
-import APIPorts
-import NamespaceHosting
 import NodeSettings
 import Platform
 import ReplicaRuntime
-import RootRuntime
 import Store
 
 /// Creates the event sources that the node's configuration asks for.

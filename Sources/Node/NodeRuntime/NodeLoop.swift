@@ -4,7 +4,6 @@ import NodeSettings
 import Platform
 import Primitives
 import ReplicaRuntime
-import RootRuntime
 
 /// The node's thread: one epoll loop that drives the root replica's components and the event sources.
 ///

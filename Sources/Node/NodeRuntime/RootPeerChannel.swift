@@ -1,6 +1,6 @@
-import PeerTransport
 import Primitives
 import ReplicaRuntime
+import Transport
 
 /// Sends the root replica's requests at once, so that rendering responses does not delay them.
 final class RootPeerChannel: PeerChannel {

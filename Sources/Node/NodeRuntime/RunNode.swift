@@ -1,22 +1,17 @@
 import API
 import Admission
-public import ClusterDiscovery
 import Curl
-import DiskIO
 import HTTP
-import HTTPServer
-import NodeCore
-import NodeServices
+public import NodeServices
 public import NodeSettings
 import NodeStorage
-import PeerAuthentication
-import PeerTransport
 import Platform
 import Primitives
 import ReplicaRuntime
 import Replication
-import RootRuntime
-import TLS
+import Security
+import Storage
+import Transport
 import WAL
 
 /// Runs one node until it has shut down after SIGTERM or SIGINT, or until it fails.

@@ -1,12 +1,11 @@
 import Consensus
-import DiskIO
-import NodeCore
+import NodeServices
 import NodeSettings
 import NodeStorage
-import PeerAuthentication
 import Platform
 import Primitives
 import Replication
+import Storage
 import Store
 import WAL
 

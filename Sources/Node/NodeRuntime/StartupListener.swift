@@ -1,16 +1,12 @@
 import API
-import ClusterDiscovery
 import HTTP
-import HTTPServer
 import NodeServices
 import NodeSettings
 import NodeStorage
-import PeerAuthentication
-import PeerTransport
 import Platform
 import Primitives
-import RootRuntime
-import Wire
+import Replication
+import Transport
 
 /// Serves the node's port while another thread prepares its data directory. It responds to probes, records
 /// the peers that make contact, and queues client requests until the node runs. A standby rejects them.

@@ -1,6 +1,5 @@
 import Platform
 package import Primitives
-import Workers
 
 /// The start time of the event loop's current turn.
 package final class LoopClock {

@@ -1,6 +1,4 @@
-package import FaultInjection
-import Gossip
-import Links
+package import Messaging
 import NodeSettings
 import Platform
 

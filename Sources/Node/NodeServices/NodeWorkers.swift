@@ -1,8 +1,7 @@
 import NodeSettings
-import Platform
+package import Platform
 import Primitives
 import Store
-package import Workers
 
 /// The threads that a node's replicas share. Work that may block for different reasons has different pools.
 package final class NodeWorkers {

@@ -1,9 +1,7 @@
 package import API
-package import FaultInjection
-package import Gossip
-import HTTPServer
-package import Links
+package import Messaging
 import Synchronization
+import Transport
 
 /// What every replica may read of the state that the main event loop owns.
 package protocol ProcessView: AnyObject {

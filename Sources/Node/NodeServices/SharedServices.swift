@@ -1,12 +1,12 @@
 package import Admission
 package import Curl
-import FaultInjection
+import Messaging
 package import NodeSettings
 package import NodeStorage
 package import Platform
 package import Primitives
 import Reservations
-package import TLS
+package import Security
 
 /// What the replicas of one event loop use in common. Nothing here depends on a replica's state.
 package struct SharedServices {

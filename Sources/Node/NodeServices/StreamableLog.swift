@@ -1,7 +1,7 @@
 // Streams that follow a node's in-memory logs.
 package import API
 package import Store
-package import WatchProtocol
+package import Watches
 
 /// A bounded in-memory log that streams can follow.
 package protocol StreamableLog: AnyObject {

@@ -1,7 +1,6 @@
 import Admission
 package import Platform
 package import Primitives
-import Workers
 
 /// Runs the jobs of a `JobPool`, and returns their results to the event loop.
 package final class ThreadExecutor: JobExecutor {

@@ -1,5 +1,5 @@
 import Glibc
-public import Links
+public import Messaging
 import Platform
 import Primitives
 import Text

@@ -1,4 +1,4 @@
-package import DNS
+package import ConsulAPI
 import Platform
 public import Primitives
 import Store

@@ -1,6 +1,6 @@
-package import BackupStorage
-import Cryptography
 import Primitives
+import Security
+package import Storage
 package import Store
 import Synchronization
 

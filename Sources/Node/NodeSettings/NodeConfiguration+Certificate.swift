@@ -1,5 +1,5 @@
 import Platform
-import TLS
+import Security
 import Text
 
 extension NodeConfiguration {

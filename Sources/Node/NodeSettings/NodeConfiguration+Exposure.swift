@@ -2,7 +2,7 @@
 // `--allow-insecure`.
 
 import Platform
-import TLS
+import Security
 
 extension NodeConfiguration {
     /// Whether the node admits no client until it has enabled authentication.

@@ -1,7 +1,7 @@
-public import Links
+public import Messaging
 public import Primitives
+public import Security
 package import Store
-public import TLS
 package import WAL
 
 /// The operator's settings for a node.

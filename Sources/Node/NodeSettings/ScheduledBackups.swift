@@ -1,7 +1,7 @@
 // Backups that a node writes on a schedule, preferably to another machine.
-package import BackupStorage
-package import Cryptography
 public import Primitives
+package import Security
+package import Storage
 package import Store
 
 /// The settings for a node's scheduled backups.

@@ -1,7 +1,6 @@
-import Platform
+package import Platform
 package import Primitives
 import Synchronization
-package import Workers
 
 /// Stores a value in the files `NAME.0` and `NAME.1`, in turns.
 ///

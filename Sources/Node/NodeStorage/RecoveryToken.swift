@@ -1,6 +1,6 @@
 import Admission
-import Cryptography
 package import Platform
+import Security
 package import Store
 
 /// A token that prevents a permanent lockout. While the node runs, it grants administrator access to any

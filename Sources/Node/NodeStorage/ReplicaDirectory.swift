@@ -1,10 +1,9 @@
-import DiskIO
 package import NodeSettings
-import Platform
+package import Platform
 package import Primitives
+import Storage
 package import Store
 import WAL
-package import Workers
 
 /// The data directory of a namespace's replica: `groups/GROUP-REPLICA` in the node's data directory.
 ///

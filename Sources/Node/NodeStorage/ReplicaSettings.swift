@@ -1,8 +1,7 @@
 import Consensus
-package import NodeCore
 package import NodeSettings
 package import Primitives
-import Replication
+package import Replication
 package import WAL
 
 extension RestoreSettings {

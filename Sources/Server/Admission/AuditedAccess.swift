@@ -1,5 +1,5 @@
-import Cryptography
 package import Primitives
+import Security
 package import Store
 
 /// One field of an audit record's `access` object, which says what was granted to whom.

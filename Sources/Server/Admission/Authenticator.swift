@@ -1,5 +1,5 @@
-import Cryptography
 package import Primitives
+import Security
 package import Store
 
 /// Identifies callers and checks their permissions against the replica's current state. It never waits.

@@ -1,4 +1,4 @@
-import Cryptography
+import Security
 import Store
 
 /// The last verified token on each connection, which saves hashing it for every request.

@@ -110,7 +110,7 @@ import Testing
         }
     }
 
-    @Test(arguments: RouteEntry.all.indices.filter { RouteEntry.all[$0].readsBody })
+    @Test(arguments: RouteEntry.all.indices.filter { RouteEntry.all[$0].properties.readsBody })
     func `null is an omitted field, and an error names its field`(index: Int) throws {
         let route = RouteEntry.all[index]
         let operation = try operation(of: route)

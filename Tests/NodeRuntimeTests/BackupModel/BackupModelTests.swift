@@ -1,12 +1,12 @@
-import Cryptography
 import Glibc
 import Platform
 import Primitives
+import Security
 import Store
 import Testing
 
-@testable import BackupStorage
 @testable import NodeStorage
+@testable import Storage
 
 /// BACKUP_SEEDS is FIRST-LAST. Eight consecutive seeds have every combination of faults.
 private let seeds: ClosedRange<UInt64> = {

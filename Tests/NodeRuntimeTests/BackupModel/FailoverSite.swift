@@ -3,9 +3,9 @@ import Primitives
 import Store
 import Testing
 
-@testable import BackupStorage
 @testable import NodeSettings
 @testable import NodeStorage
+@testable import Storage
 
 /// A destination whose calls fail, before or after they have taken effect.
 private final class FailingDestination: BackupDestination {

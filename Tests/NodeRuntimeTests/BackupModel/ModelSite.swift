@@ -1,10 +1,10 @@
-import Cryptography
 import Platform
 import Primitives
+import Security
 import Testing
 
-@testable import BackupStorage
 @testable import NodeSettings
+@testable import Storage
 @testable import Store
 
 /// A cluster that writes to one location, and the events of its days.

@@ -1,17 +1,15 @@
 import Consensus
-import Cryptography
-import DiskIO
 import Platform
 import Primitives
+import Security
 import Store
 import Testing
 import WAL
-import Workers
 
-@testable import BackupStorage
 @testable import NodeSettings
 @testable import NodeStorage
 @testable import ReplicaRuntime
+@testable import Storage
 
 /// A virtual clock that can be set, and that remembers when it has shown what.
 final class ModelClock {

@@ -1,10 +1,9 @@
 import Curl
 import HTTP
-import HTTPServer
-import PeerTransport
 import Platform
 import Primitives
 import Testing
+import Transport
 
 @testable import NodeServices
 

@@ -1,9 +1,8 @@
 import HTTP
-import HTTPServer
-import PeerTransport
 import Primitives
 import Reservations
 import Testing
+import Transport
 
 @testable import NodeServices
 

@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @testable import NodeServices
-@testable import PeerTransport
+@testable import Transport
 
 @Suite(.serialized, .timeLimit(.minutes(2))) struct LivenessTests {
     private var limits = PeerLimits()

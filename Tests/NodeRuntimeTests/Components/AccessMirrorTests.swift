@@ -1,10 +1,9 @@
 import Admission
-import NodeCore
 import Primitives
+import Replication
 import Store
 import Testing
 
-@testable import NamespaceRuntime
 @testable import ReplicaRuntime
 
 /// Plays the root replica's side of the link.

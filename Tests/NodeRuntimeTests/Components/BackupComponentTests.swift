@@ -1,12 +1,10 @@
 import API
 import HTTP
-import NodeCore
 import Platform
 import Primitives
 import Replication
 import Store
 import Testing
-import Workers
 
 @testable import NodeServices
 @testable import NodeSettings

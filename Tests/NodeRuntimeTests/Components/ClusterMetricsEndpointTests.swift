@@ -1,12 +1,12 @@
 import API
 import HTTP
-import NodeCore
-import PeerTransport
 import Primitives
+import Replication
 import Testing
+import Transport
 
+@testable import NodeRuntime
 @testable import ReplicaRuntime
-@testable import RootRuntime
 
 @Suite struct ClusterMetricsEndpointTests {
     @Test(arguments: [

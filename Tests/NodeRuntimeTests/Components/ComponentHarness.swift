@@ -1,24 +1,21 @@
 import API
 import Admission
 import Consensus
-import DiskIO
 import HTTP
-import HTTPServer
-import NodeCore
-import PeerTransport
 import Platform
 import Primitives
 import Replication
 import Reservations
+import Storage
 import Store
 import Testing
+import Transport
 import WAL
 
+@testable import NodeRuntime
 @testable import NodeServices
 @testable import NodeSettings
-@testable import PeerAuthentication
 @testable import ReplicaRuntime
-@testable import RootRuntime
 
 /// Records what would be sent to clients. Each request has a connection of its own.
 final class FakeTransport: ClientTransport, ConnectionAccounting {

@@ -1,15 +1,14 @@
 import API
 import Diagnostics
 import HTTP
-import NodeCore
-import PeerTransport
 import Primitives
 import Replication
 import Store
 import Testing
+import Transport
 
+@testable import NodeRuntime
 @testable import ReplicaRuntime
-@testable import RootRuntime
 
 @Suite struct DiagnosticsEndpointTests {
     private func makeEndpoint(_ harness: ComponentHarness, stats: [any DiagnosticCheck] = [])

@@ -1,16 +1,15 @@
 import API
-import FaultInjection
 import HTTP
-import NodeCore
-import PeerTransport
+import Messaging
 import Primitives
+import Replication
 import Testing
-import Wire
+import Transport
 
+@testable import NodeRuntime
 @testable import NodeServices
 @testable import NodeSettings
 @testable import ReplicaRuntime
-@testable import RootRuntime
 
 @Suite struct FaultInjectionTests {
     private let harness: ComponentHarness

@@ -2,12 +2,12 @@ import API
 import Admission
 import Glibc
 import HTTP
-import HTTPServer
 import Platform
 import Primitives
 import ReplicaRuntime
 import Reservations
 import Testing
+import Transport
 
 @testable import NodeServices
 

@@ -1,16 +1,15 @@
 import API
 import Clocks
 import HTTP
-import Links
+import Messaging
 import Primitives
 import Replication
 import Store
 import Testing
-import Wire
 
+@testable import NodeRuntime
 @testable import NodeServices
 @testable import ReplicaRuntime
-@testable import RootRuntime
 
 @Suite struct MessagingTests {
     private let harness: ComponentHarness

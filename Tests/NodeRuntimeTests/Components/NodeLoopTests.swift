@@ -1,21 +1,16 @@
 import Curl
 import HTTP
-import HTTPServer
-import NodeCore
-import PeerTransport
 import Platform
 import Primitives
 import Replication
 import Testing
+import Transport
 import WAL
-import Workers
 
 @testable import NodeRuntime
 @testable import NodeServices
 @testable import NodeSettings
-@testable import PeerAuthentication
 @testable import ReplicaRuntime
-@testable import RootRuntime
 
 /// A single node with a real server and log, whose turns the test runs on its own thread.
 private final class RunningNode {

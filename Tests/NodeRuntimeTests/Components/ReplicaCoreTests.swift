@@ -1,5 +1,4 @@
 import API
-import NodeCore
 import Primitives
 import Replication
 import Store

@@ -1,6 +1,5 @@
-import HTTPServer
-import PeerTransport
 import Testing
+import Transport
 
 @testable import NodeServices
 

@@ -1,11 +1,10 @@
 import API
 import Admission
-import Cryptography
 import HTTP
-import NodeCore
 import Platform
 import Primitives
 import Replication
+import Security
 import Store
 import Testing
 

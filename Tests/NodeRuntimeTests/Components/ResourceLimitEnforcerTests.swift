@@ -1,11 +1,9 @@
 import API
-import NodeCore
 import Platform
 import Primitives
 import Replication
 import Store
 import Testing
-import Workers
 
 @testable import NodeServices
 @testable import ReplicaRuntime

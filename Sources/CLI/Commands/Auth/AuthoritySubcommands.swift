@@ -7,7 +7,7 @@ import JSON
 import ParleyClient
 import Platform
 import Primitives
-import TLS
+import Security
 
 struct SecretSubcommand: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

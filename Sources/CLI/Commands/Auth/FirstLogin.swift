@@ -6,7 +6,7 @@ import JSON
 import ParleyClient
 import Platform
 import Primitives
-import TLS
+import Security
 
 extension LoginSubcommand {
     /// The nodes may have been started a moment ago.

@@ -3,7 +3,7 @@ import Curl
 package import JSON
 import Platform
 package import Primitives
-import TLS
+import Security
 
 /// A connection to one node, for the requests that precede a login or a membership.
 package struct NodeConnection {

@@ -1,11 +1,11 @@
 import ArgumentParser
 import CLISupport
-import Cryptography
 import Glibc
 import JSON
 import ParleyClient
 import Platform
 import Primitives
+import Security
 
 /// OIDC's authorization code flow with PKCE, for a native application (RFC 8252).
 struct SingleSignOn: ParsableArguments {

@@ -1,8 +1,8 @@
 package import CLISupport
-package import Cryptography
 import ParleyClient
 import Platform
 import Primitives
+package import Security
 
 /// Reads the public keys for which backups are encrypted. No error repeats a value, which could be a secret
 /// key.

@@ -1,9 +1,9 @@
 import CLISupport
-import Cryptography
 import Glibc
 import ParleyClient
 import Platform
 import Primitives
+import Security
 
 /// Holds a downloaded snapshot until it is complete: a small one in memory, a large one in a file that has no
 /// name. The file is encrypted with a key that is never stored, because the backup may have to be.

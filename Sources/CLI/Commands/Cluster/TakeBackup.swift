@@ -1,11 +1,11 @@
 package import ArgumentParser
 package import CLISupport
-package import Cryptography
 import Glibc
 import JSON
 package import ParleyClient
 import Platform
 import Primitives
+package import Security
 
 /// Saves a snapshot of each namespace to a file.
 package struct TakeBackup: ParsableCommand {

@@ -1,6 +1,6 @@
+import Admission
 import ArgumentParser
 import CLISupport
-import JWT
 import NodeSettings
 import Platform
 import Primitives

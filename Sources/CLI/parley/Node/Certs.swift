@@ -3,7 +3,7 @@ import CLISupport
 import Glibc
 import Platform
 import Primitives
-import TLS
+import Security
 
 struct Certs: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -6,7 +6,7 @@ import Logging
 import NodeSettings
 import Platform
 import Primitives
-import TLS
+import Security
 
 /// The key and the certificate of a host that has joined with a token, in the `tls` directory of its data.
 struct HostCertificate: Sendable {

@@ -4,7 +4,7 @@ import JSON
 import NodeSettings
 import ParleyClient
 import Primitives
-import TLS
+import Security
 
 /// A token from `parley token create --join`: `parley-ID-SECRET.join`, and in a cluster with a secret a dot
 /// and the digits of its CA's fingerprint.

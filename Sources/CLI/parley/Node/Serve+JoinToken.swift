@@ -1,14 +1,14 @@
 // How `parley serve` uses a join token.
 
 import CLISupport
-import ClusterDiscovery
 import Commands
 import Glibc
 import Logging
+import NodeServices
 import NodeSettings
 import ParleyClient
 import Primitives
-import TLS
+import Security
 
 extension Serve {
     /// Whether the node has neither the secret nor a certificate of its own, and gets one from its cluster.

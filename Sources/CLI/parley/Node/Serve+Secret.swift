@@ -4,7 +4,7 @@ import CLISupport
 import NodeSettings
 import Platform
 import Primitives
-import TLS
+import Security
 import Text
 
 /// How the URLs in a node's options are read.

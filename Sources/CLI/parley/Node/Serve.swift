@@ -1,10 +1,10 @@
 public import ArgumentParser
 import CLISupport
-import ClusterDiscovery
 import Glibc
 public import Logging
 import Migration
 import NodeRuntime
+import NodeServices
 import NodeSettings
 import NodeStorage
 import Platform

@@ -2,16 +2,15 @@
 
 import CLISupport
 import Commands
-import Cryptography
 import Glibc
-import Links
 import Logging
+import Messaging
+import NodeServices
 import NodeSettings
 import ParleyClient
-import PeerAuthentication
 import Platform
 import Primitives
-import TLS
+import Security
 import Telemetry
 
 extension Serve.Identity {

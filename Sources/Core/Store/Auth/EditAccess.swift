@@ -81,7 +81,7 @@ package struct EditAccess: Action {
         case .addRole:
             guard state.access.role(role) == nil else { return .roleExists }
             guard state.access.roles.count < Limits.roles else { throw .access(.tooMany(Limits.roles)) }
-            state.set(AccessRole(name: role, grants: [.etcdLeases]))
+            state.set(AccessRole { ($0.name, $0.grants) = (role, [.etcdLeases]) })
             return .done
         case .deleteUser, .setPassword, .grantRole, .revokeRole: return try editUser(&state)
         case .deleteRole, .grantPermission, .revokePermission: return try editRole(&state)

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 // The retention limits of the revision history. They are replicated as a row, so that all replicas compact
 // the same versions at the same log entry and checkpoints include the limits.

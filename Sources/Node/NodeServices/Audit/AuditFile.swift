@@ -6,7 +6,7 @@ package import NodeSettings
 import Platform
 import Primitives
 import Synchronization
-import WatchProtocol
+import Watches
 
 /// The node loop's handle to the audit writer thread.
 package final class AuditFile: Sendable {

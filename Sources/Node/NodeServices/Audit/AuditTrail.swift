@@ -3,7 +3,7 @@ package import API
 import Platform
 package import Primitives
 import Store
-package import WatchProtocol
+package import Watches
 
 /// Takes the audit records of an event loop's replicas.
 package protocol AuditSink: AnyObject {

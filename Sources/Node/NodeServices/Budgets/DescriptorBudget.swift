@@ -1,14 +1,13 @@
 // Divides the process's file descriptors, so that idle clients cannot lock out peers or leave none for the
 // log.
 package import HTTP
-package import HTTPServer
 package import NodeSettings
-package import PeerTransport
 package import Platform
 import Primitives
 import Reservations
+package import Security
 import Store
-package import TLS
+package import Transport
 
 /// The number of descriptors reserved for each purpose.
 package struct DescriptorBudget: Equatable {

@@ -1,4 +1,4 @@
-import DiskIO
+import Storage
 import Synchronization
 
 /// A file that reserves disk space, so that deleting data leads out of a disk that other programs have

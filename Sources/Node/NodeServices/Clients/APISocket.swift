@@ -1,12 +1,12 @@
 package import Admission
 package import HTTP
-package import HTTPServer
 package import NodeSettings
 package import Platform
 package import Primitives
 import Reservations
+package import Security
 import Synchronization
-package import TLS
+package import Transport
 
 /// The listening socket of an ``APIPort``, and its connections.
 ///

@@ -1,8 +1,8 @@
 package import Admission
 package import HTTP
-package import HTTPServer
 package import Primitives
 package import Reservations
+package import Transport
 
 /// Sends responses to clients, addressed by request handle. Calls with the handle of a finished request have
 /// no effect.

@@ -1,15 +1,13 @@
 package import API
 package import Admission
-import ClusterDiscovery
 package import Diagnostics
 package import HTTP
-package import HTTPServer
 package import NodeSettings
-package import PeerAuthentication
 import Primitives
+import Security
 import Store
 import Synchronization
-import TLS
+package import Transport
 
 /// Admits requests based on transport credentials: TLS, a client certificate, or the cluster key.
 /// Without authentication, it also checks where they come from and which host they name.

@@ -1,11 +1,10 @@
 package import API
 package import Admission
 package import HTTP
-package import HTTPServer
-package import PeerTransport
 package import Platform
 package import Primitives
 package import Reservations
+package import Transport
 
 /// Owns the HTTP server, and translates between request handles and its connections or channel streams.
 package final class HTTPTransport {

@@ -1,6 +1,5 @@
 import Platform
 package import Primitives
-import Workers
 
 /// Finds the host names of clients' addresses for one event loop. Each lookup has a thread of its own.
 package final class HostNames {

@@ -1,10 +1,10 @@
 package import API
 package import Admission
 import HTTP
-package import HTTPServer
 package import Platform
 package import Primitives
 package import Reservations
+package import Transport
 
 /// A request that the main event loop passes to another one.
 package struct SharedRequest: Sendable {

@@ -1,7 +1,7 @@
 package import API
 import Admission
 import HTTP
-import HTTPServer
+import Transport
 
 /// A request that an I/O thread has parsed.
 package final class PlannedRequest: ParsedRequest {

@@ -1,5 +1,5 @@
 import Admission
-import HTTPServer
+import Transport
 
 /// Lets the rate limiter read the accounts of a port.
 struct PortMeter: ConnectionMeter {

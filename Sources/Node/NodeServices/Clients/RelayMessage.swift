@@ -1,9 +1,9 @@
 package import Admission
 package import HTTP
-package import HTTPServer
 package import Primitives
+import Security
 package import Store
-import TLS
+package import Transport
 
 /// The body of `POST /peer/relay`, with which a node passes a client's request to a node that has a replica.
 /// The response to the POST is the response for the client.

@@ -1,7 +1,7 @@
 import HTTP
-package import HTTPServer
 import Primitives
 import Synchronization
+package import Transport
 
 /// What a replica knows about the client of a request that another node has relayed.
 package final class RelayOrigin: Sendable {

@@ -1,5 +1,5 @@
-import HTTPServer
-package import NodeCore
+package import Replication
+import Transport
 
 /// Identifies one request from its arrival until the end of its response.
 ///

@@ -1,7 +1,7 @@
 package import HTTP
-import PeerTransport
 package import Primitives
 import Reservations
+import Transport
 
 /// Joins the parts of the large requests that peers send without a channel.
 package final class SplitRequests {

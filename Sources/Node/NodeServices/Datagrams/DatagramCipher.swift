@@ -1,6 +1,6 @@
-import Cryptography
-import Links
+import Messaging
 import Primitives
+import Security
 
 /// Encrypts and authenticates datagrams. The layout is in the documentation of `Links`.
 ///

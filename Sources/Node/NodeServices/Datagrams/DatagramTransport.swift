@@ -1,9 +1,7 @@
 // UDP traffic between nodes: gossip membership, clock probes, point-to-point messages and events. Raft uses
 // HTTP requests instead and never depends on datagrams.
 package import Clocks
-import FaultInjection
-package import Gossip
-import Links
+package import Messaging
 package import NodeSettings
 package import Platform
 package import Primitives

@@ -1,7 +1,7 @@
 // Events that are gossiped from node to node.
 package import API
 package import Clocks
-package import Gossip
+package import Messaging
 import Platform
 package import Primitives
 

@@ -1,7 +1,6 @@
 package import API
 package import Clocks
-package import Gossip
-import Links
+package import Messaging
 package import NodeSettings
 import Platform
 package import Primitives

@@ -1,6 +1,6 @@
 // The links between this node and its peers, and the broadcasts built on them.
 package import API
-package import Links
+package import Messaging
 package import NodeSettings
 import Platform
 package import Primitives

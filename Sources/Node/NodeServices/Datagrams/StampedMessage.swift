@@ -1,6 +1,6 @@
 // The wire format of messages between inboxes.
 package import Clocks
-import Links
+import Messaging
 package import NodeSettings
 import Primitives
 package import Replication

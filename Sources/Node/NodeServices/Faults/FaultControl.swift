@@ -1,10 +1,10 @@
 // A node's fault injection state.
 package import API
-package import FaultInjection
+package import Messaging
 package import NodeSettings
 package import Primitives
+package import Replication
 package import Telemetry
-package import Wire
 
 /// A node's injected faults, the transfers that they delay, and the changes being propagated to peers.
 package final class FaultControl {

@@ -1,7 +1,7 @@
 // Caches correct passwords for a minute to avoid hashing them again, and rate limits wrong ones. The cache
 // stores only digests, keyed with a per-process secret.
-import Cryptography
 package import Primitives
+import Security
 package import Store
 
 /// Caches password checks and limits failed attempts.

@@ -1,5 +1,5 @@
-import Cryptography
 package import Primitives
+import Security
 package import Store
 import Synchronization
 

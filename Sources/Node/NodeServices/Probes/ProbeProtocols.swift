@@ -1,8 +1,8 @@
 // Turns checks into HTTP, TCP and gRPC requests, and their responses into results.
 
 import Curl
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 extension Probe {

@@ -1,8 +1,8 @@
 import Curl
-package import NodeCore
 import NodeSettings
 import Platform
 import Primitives
+package import Replication
 import Store
 
 /// The outcome of one probe.

@@ -1,8 +1,8 @@
-package import BackupStorage
 import Consensus
 package import Diagnostics
 package import NodeSettings
 package import Primitives
+package import Storage
 package import Telemetry
 
 /// A full backup that incremental files can follow.

@@ -1,6 +1,6 @@
-package import BackupStorage
 package import Platform
 package import Primitives
+package import Storage
 package import Store
 
 /// What a final backup needs to know about a replica, besides its log and checkpoints.

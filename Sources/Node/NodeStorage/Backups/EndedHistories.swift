@@ -1,5 +1,5 @@
-package import BackupStorage
 package import Primitives
+package import Storage
 package import Store
 
 /// Finds and deletes the files of deleted namespaces and of replaced histories.

@@ -1,7 +1,7 @@
-import BackupStorage
 import Glibc
 package import NodeSettings
 import Platform
+import Storage
 
 /// Whether the destination of a cluster that is about to bootstrap has backups of an earlier one.
 package enum ExistingBackups: Equatable {

@@ -1,10 +1,9 @@
-import BackupStorage
 import Consensus
-import DiskIO
-import NodeCore
 package import NodeSettings
 import Platform
 package import Primitives
+import Replication
+import Storage
 import Store
 package import WAL
 

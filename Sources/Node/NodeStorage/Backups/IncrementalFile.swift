@@ -1,9 +1,9 @@
 // The format of an incremental backup file: committed log entries, and a header that identifies the cluster
 // that wrote them.
-import BackupStorage
 package import Consensus
 import Migration
 package import Primitives
+import Storage
 package import Store
 
 /// Identifies a full backup by its contents, whatever the file is called.

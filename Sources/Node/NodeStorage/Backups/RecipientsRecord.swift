@@ -1,6 +1,6 @@
-import Cryptography
 package import NodeSettings
 package import Primitives
+import Security
 
 /// Records in a replica's directory for which recipients its last full backup was encrypted.
 ///

@@ -1,8 +1,7 @@
-import BackupStorage
 package import Consensus
-import DiskIO
-import NodeCore
 import Primitives
+import Replication
+import Storage
 package import Store
 package import WAL
 

@@ -1,6 +1,6 @@
-import Cryptography
 import NodeSettings
 import Primitives
+import Security
 import Store
 
 /// A single backup file as the source of a namespace: one store's snapshot, or an archive of several.

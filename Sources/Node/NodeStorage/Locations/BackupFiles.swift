@@ -1,7 +1,7 @@
-import BackupStorage
-import Cryptography
 import Platform
 import Primitives
+import Security
+import Storage
 import Store
 import Synchronization
 

@@ -1,6 +1,6 @@
-import BackupStorage
 import Migration
 import Primitives
+import Storage
 import Store
 
 /// The files that all nodes have written for one log of one store, from a bootstrap or a restore onwards.

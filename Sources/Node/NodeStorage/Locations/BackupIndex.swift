@@ -1,5 +1,5 @@
-import BackupStorage
 import Primitives
+import Storage
 import Store
 
 /// Finds the histories in a location: those of `default` at its top, and the others in `ns-NAME`.

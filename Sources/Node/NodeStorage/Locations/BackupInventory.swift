@@ -1,6 +1,6 @@
 // What `parley backup list` shows.
-import BackupStorage
 package import Primitives
+import Storage
 import Store
 
 /// The restorable times of one history of a namespace or shard.

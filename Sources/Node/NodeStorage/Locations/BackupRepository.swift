@@ -1,7 +1,7 @@
-package import BackupStorage
-package import Cryptography
 import Platform
 package import Primitives
+package import Security
+package import Storage
 package import Store
 
 /// One store that can be loaded from backups.

@@ -1,5 +1,5 @@
-import BackupStorage
 import Primitives
+import Storage
 
 /// The backups, markers and manifests in directories of a location.
 struct DirectoryContents {

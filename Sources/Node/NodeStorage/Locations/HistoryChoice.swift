@@ -1,6 +1,6 @@
-import BackupStorage
 import Migration
 package import Primitives
+import Storage
 import Store
 
 /// Chooses among the histories of a store. Every command that reads a location uses it.

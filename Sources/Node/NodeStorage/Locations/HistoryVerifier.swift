@@ -1,6 +1,6 @@
 // What `parley backup verify LOCATION` checks.
-import BackupStorage
 import Primitives
+import Storage
 import Store
 
 /// The result of replaying all files of one history.

@@ -1,9 +1,9 @@
 // Restores a whole cluster from the directory or bucket of its scheduled backups.
-import BackupStorage
-import Cryptography
 package import NodeSettings
 import Platform
 package import Primitives
+import Security
+import Storage
 import Store
 import Synchronization
 

@@ -1,6 +1,6 @@
-import BackupStorage
 import Consensus
 import Primitives
+import Storage
 import Store
 
 /// Applies incremental files to a full backup's state. Every restore and verification uses it.

@@ -1,5 +1,5 @@
-import BackupStorage
 import Primitives
+import Storage
 import Store
 
 /// Finds the stores of a namespace or of one shard as of a time, by their manifests.

@@ -1,5 +1,5 @@
-import BackupStorage
 import Primitives
+import Storage
 
 /// A marker or manifest that can't be used.
 struct RecordFailure: Sendable {

@@ -1,5 +1,5 @@
-import BackupStorage
 import Primitives
+import Storage
 import Store
 
 /// The times to which a history can be restored, judged by the names and a few headers of its files.

@@ -1,6 +1,6 @@
-import BackupStorage
 import Consensus
 import Primitives
+import Storage
 import Store
 
 /// The files from which one store is restored to a time.

@@ -1,8 +1,8 @@
-import BackupStorage
 import Consensus
-import Cryptography
 import Migration
 import Primitives
+import Security
+import Storage
 import Store
 
 /// The files in a directory that continue a single backup file.

@@ -1,6 +1,6 @@
-import BackupStorage
-import Cryptography
 import Primitives
+import Security
+import Storage
 import Store
 
 /// Reads a backup file: one store's snapshot, or a tar archive with a snapshot for each namespace.

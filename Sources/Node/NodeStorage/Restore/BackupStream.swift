@@ -1,5 +1,5 @@
-import Cryptography
 import Platform
+import Security
 import WAL
 
 /// Reads a backup file sequentially with bounded memory, and decrypts it if it is in the age format.

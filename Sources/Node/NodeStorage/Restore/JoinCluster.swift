@@ -1,11 +1,11 @@
 // Creates the data directory of a node that joins a running cluster. It starts from a backup, so only later
 // entries need to be replicated.
 import Consensus
-import DiskIO
-import NodeCore
 public import NodeSettings
 import Platform
 import Primitives
+import Replication
+import Storage
 import Store
 
 /// Returns the idempotency key of this node's join request. It is stored in the data directory, which is

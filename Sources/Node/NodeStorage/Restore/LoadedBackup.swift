@@ -1,11 +1,10 @@
-import BackupStorage
 import Consensus
-import Cryptography
-import DiskIO
-import NodeCore
 import NodeSettings
 import Platform
 import Primitives
+import Replication
+import Security
+import Storage
 package import Store
 
 /// How a single backup file is moved to another time.

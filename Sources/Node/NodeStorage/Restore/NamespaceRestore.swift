@@ -1,7 +1,7 @@
-import NodeCore
 import NodeSettings
 import Platform
 import Primitives
+import Replication
 import Store
 
 /// The operator's choices for the namespaces of a restored cluster. They must be the same on all nodes.

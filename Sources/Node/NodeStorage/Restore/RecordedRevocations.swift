@@ -1,9 +1,9 @@
 // A restore of a cluster must not bring back access that later files show as taken away.
-import BackupStorage
-import Cryptography
 import NodeSettings
 import Platform
 import Primitives
+import Security
+import Storage
 import Store
 
 extension LoadedBackup {

@@ -1,11 +1,10 @@
 // Reads the surviving data directories of a cluster that has permanently lost its quorum.
 import Consensus
-import DiskIO
-import NodeCore
 public import NodeSettings
 import Platform
 public import Primitives
 import Replication
+import Storage
 import Store
 import WAL
 

@@ -1,9 +1,9 @@
 // Offline operations on a backup file: verification and restore.
-import BackupStorage
-import Cryptography
 package import NodeSettings
 import Platform
 public import Primitives
+import Security
+import Storage
 import Store
 
 /// A summary of a backup's contents.

@@ -1,7 +1,7 @@
-import DiskIO
 import Migration
 package import NodeSettings
 import Platform
+import Storage
 import WAL
 
 /// The file that marks a data directory as incomplete, from the start of a restore to its end.

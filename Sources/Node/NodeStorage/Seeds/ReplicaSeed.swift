@@ -1,9 +1,9 @@
 import Consensus
-import DiskIO
-import NodeCore
 import NodeSettings
 import Platform
 package import Primitives
+import Replication
+import Storage
 package import Store
 import WAL
 

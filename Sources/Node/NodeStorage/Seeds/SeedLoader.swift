@@ -1,10 +1,9 @@
 package import API
-import BackupStorage
 package import NodeSettings
-import Platform
+package import Platform
 package import Primitives
+import Storage
 package import Store
-package import Workers
 
 /// Reads the sources of restore jobs, and writes their seeds. Every method blocks.
 package struct SeedLoader: Sendable {

@@ -1,6 +1,6 @@
 import API
-import Cryptography
 package import Primitives
+import Security
 package import Store
 import Synchronization
 

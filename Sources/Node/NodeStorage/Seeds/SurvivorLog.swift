@@ -1,5 +1,5 @@
-import BackupStorage
 package import Primitives
+import Storage
 
 /// Where the log of a group's best surviving replica ends.
 package struct SurvivorLog: Sendable {

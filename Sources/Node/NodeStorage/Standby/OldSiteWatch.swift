@@ -1,5 +1,5 @@
-import BackupStorage
 import Primitives
+import Storage
 
 /// Decides after a succession when the old site can write no more, from its markers and its records.
 struct OldSiteWatch {

@@ -1,6 +1,6 @@
-package import BackupStorage
 import Platform
 package import Primitives
+package import Storage
 import Store
 
 /// Makes a standby site take over. It needs only the location, and can be repeated after any interruption.

@@ -1,8 +1,8 @@
-import BackupStorage
-import Cryptography
 import NodeSettings
 import Platform
 import Primitives
+import Security
+import Storage
 import Store
 
 /// Holds the current state of `default`, and of the stores that this node will host after a promotion.

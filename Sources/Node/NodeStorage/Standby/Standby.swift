@@ -1,8 +1,8 @@
-import BackupStorage
-import Cryptography
 package import NodeSettings
 import Platform
 import Primitives
+import Security
+import Storage
 import Store
 import Telemetry
 

@@ -1,7 +1,7 @@
-import DiskIO
-import NodeCore
 import NodeSettings
 import Platform
+import Replication
+import Storage
 import WAL
 
 /// The data directory of a standby.

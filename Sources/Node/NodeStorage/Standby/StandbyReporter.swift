@@ -1,6 +1,6 @@
-import BackupStorage
 import Platform
 import Primitives
+import Storage
 import Store
 import Synchronization
 

@@ -1,5 +1,5 @@
-import BackupStorage
 import Primitives
+import Storage
 import Store
 
 /// Keeps one store's state in step with its incremental files.

@@ -1,7 +1,7 @@
-package import BackupStorage
 package import NodeSettings
 import Platform
 package import Primitives
+package import Storage
 package import Store
 
 /// The old site's side of a promotion: a node that has seen the record never serves again.

@@ -1,7 +1,6 @@
 package import API
 package import Admission
 import Consensus
-import NodeCore
 import NodeServices
 import NodeSettings
 import NodeStorage

@@ -1,12 +1,11 @@
 import API
 package import Admission
-package import HTTPServer
-import NodeCore
 package import NodeServices
 package import Primitives
 import Replication
 package import Store
-import WatchProtocol
+package import Transport
+import Watches
 
 /// Decides what the authenticated client of a request may do and see, based on its current permissions.
 package final class PermissionChecker: EnvironmentAccess {

@@ -1,7 +1,7 @@
-import BackupStorage
 import NodeSettings
+import Platform
 import Primitives
-import Workers
+import Storage
 
 /// What a listing of the destination has shown.
 struct BackupAudit: Sendable {

@@ -1,14 +1,12 @@
 // Copies the log entries between the full backups.
-import BackupStorage
 import Consensus
-import NodeCore
 import NodeSettings
 import NodeStorage
 import Platform
 import Primitives
 import Replication
+import Storage
 import Store
-import Workers
 
 extension BackupCoordinator {
     /// Starts incremental backups when a full backup begins. They continue the destination's files as far as

@@ -1,14 +1,12 @@
-package import BackupStorage
 import Consensus
 package import Diagnostics
-import NodeCore
 import NodeSettings
 package import NodeStorage
 import Platform
 package import Primitives
 import Replication
+package import Storage
 package import Store
-import Workers
 
 /// Schedules a replica's backups: a full one at each interval, and incremental files in
 /// between.

@@ -1,16 +1,14 @@
 // The worker that copies one snapshot to the scheduled backup destination and applies the retention policy.
-import BackupStorage
 import Consensus
-import DiskIO
-import NodeCore
 import NodeServices
 import NodeSettings
 import NodeStorage
 import Platform
 import Primitives
+import Replication
+import Storage
 import Store
 import WAL
-import Workers
 
 /// A scheduled backup that is due.
 struct BackupJob: Sendable {

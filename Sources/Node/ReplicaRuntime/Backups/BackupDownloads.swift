@@ -1,11 +1,10 @@
 import API
 import Consensus
-import NodeCore
 import NodeServices
+import Platform
 import Primitives
 import Replication
 import Store
-import Workers
 
 /// A request that lists, creates or downloads backups.
 struct BackupDownload {

@@ -1,12 +1,11 @@
-import BackupStorage
 import Consensus
-import NodeCore
 import NodeSettings
 import NodeStorage
+import Platform
 package import Primitives
 import Replication
+import Storage
 import Store
-import Workers
 
 /// Measures how much of a replica's writes the loss of all nodes would cost.
 package final class BackupLagMonitor: EnvironmentAccess {

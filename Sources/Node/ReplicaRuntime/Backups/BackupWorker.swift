@@ -1,14 +1,13 @@
 // The worker that reads backups for clients, so that a slow read of an old file blocks nothing else.
 import API
 import Consensus
-import DiskIO
 import NodeServices
 import NodeStorage
 import Platform
 import Primitives
+import Storage
 import Store
 import WAL
-import Workers
 
 /// A command from the node loop to the backup worker.
 enum BackupCommand: Sendable {

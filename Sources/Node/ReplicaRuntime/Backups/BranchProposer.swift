@@ -1,9 +1,9 @@
-import BackupStorage
 import Consensus
-import NodeCore
 import NodeSettings
 import Platform
 import Primitives
+import Replication
+import Storage
 import Store
 
 /// Begins a new history of backups when the location has files of another log under this one's ID, as after

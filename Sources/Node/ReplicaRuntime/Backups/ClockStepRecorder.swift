@@ -1,7 +1,7 @@
 import Consensus
-import NodeCore
 import Platform
 import Primitives
+import Replication
 import Store
 
 /// On a leader, records the steps of the clock in the log, so that a restore can find a time in it.

@@ -1,12 +1,12 @@
 // Incremental backups: the log entries between full backups, copied to the same destination. They allow a
 // restore to any later time.
-import BackupStorage
 import Consensus
 import NodeServices
 import NodeSettings
 import NodeStorage
 import Platform
 import Primitives
+import Storage
 
 /// Writes one incremental file.
 struct IncrementalCopy: Sendable {

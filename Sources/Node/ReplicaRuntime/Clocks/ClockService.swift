@@ -1,13 +1,12 @@
 package import API
 package import Clocks
-import NodeCore
 import NodeServices
 import NodeSettings
 import NodeStorage
 import Platform
 package import Primitives
+import Replication
 import Store
-import Wire
 
 /// Keeps the process's logical clocks, and corrects the wall clock when the cluster finds it wrong.
 package final class ClockService: EnvironmentAccess {

@@ -1,5 +1,5 @@
 import NodeServices
-import PeerTransport
+import Transport
 
 /// Wires membership and the components that receive from peers.
 package struct ClusterComponents {

@@ -1,9 +1,9 @@
 package import API
 package import HTTP
 package import NodeServices
-package import PeerTransport
 package import Replication
 package import Store
+package import Transport
 
 /// Serves the requests that concern the node or the cluster instead of the replica's store.
 package protocol RequestDelegate: AnyObject {

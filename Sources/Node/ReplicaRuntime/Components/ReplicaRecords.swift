@@ -1,7 +1,7 @@
-import DiskIO
-import NodeCore
 package import NodeSettings
 import NodeStorage
+import Replication
+import Storage
 import Store
 import WAL
 

@@ -1,7 +1,6 @@
-import BackupStorage
-package import DiskIO
 package import NodeServices
 import Primitives
+package import Storage
 package import WAL
 
 /// The queues, peer connections and data directory of one replica.

@@ -1,7 +1,6 @@
 package import Admission
 package import NodeServices
 import Platform
-import Workers
 
 /// The lowest layer of a replica's components: its tables, and the components that send responses.
 ///

@@ -1,13 +1,11 @@
 import API
 package import Diagnostics
-import NodeCore
 import NodeServices
 import NodeSettings
 import Platform
 import Primitives
 import Replication
 import Store
-import Workers
 
 /// Runs the hashing threads that compare the replicas' states, and serves `GET /verify`.
 package final class ConsistencyChecker: EnvironmentAccess {

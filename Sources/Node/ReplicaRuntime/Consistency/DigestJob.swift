@@ -5,7 +5,6 @@ import Primitives
 import Replication
 import Store
 import Synchronization
-import Workers
 
 /// Hashes a point-in-time copy of the replicated state in the background.
 final class DigestJob: Sendable {

@@ -1,14 +1,14 @@
 import API
 import Admission
 package import Diagnostics
-import DiskIO
 import HTTP
-import NodeCore
 import NodeServices
 import NodeSettings
+import Platform
 import Primitives
+import Replication
+import Storage
 import WAL
-import Workers
 
 extension Plan {
     /// Whether the request is about the node rather than about the replicated data.

@@ -1,6 +1,6 @@
 package import API
 package import NodeServices
-package import WatchProtocol
+package import Watches
 
 /// A stream that follows a log. It stores only its position, not the lines.
 package final class LogSource<Log: StreamableLog>: StreamSource {

@@ -1,6 +1,5 @@
 package import API
 import Admission
-import NodeCore
 package import NodeServices
 package import Primitives
 import Replication

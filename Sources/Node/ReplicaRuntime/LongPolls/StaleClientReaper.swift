@@ -1,7 +1,7 @@
 import API
 import NodeServices
 import Primitives
-import WatchProtocol
+import Watches
 
 /// Ends streams and long polls with an error when the node no longer learns of changes, so that their clients
 /// fail over.

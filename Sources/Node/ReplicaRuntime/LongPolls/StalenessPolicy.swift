@@ -1,6 +1,5 @@
 package import API
 import Consensus
-import NodeCore
 import NodeServices
 import NodeSettings
 package import Primitives

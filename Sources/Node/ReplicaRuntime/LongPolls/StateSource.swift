@@ -1,6 +1,6 @@
 import API
 import Store
-import WatchProtocol
+import Watches
 
 /// What a stream of states needs to report how current it is.
 struct StateBookmarks {

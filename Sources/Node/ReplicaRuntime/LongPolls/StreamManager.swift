@@ -3,7 +3,7 @@ import Admission
 package import HTTP
 package import NodeServices
 package import Primitives
-import WatchProtocol
+import Watches
 
 /// Starts response streams, and sends each stream the new data from its `StreamSource`.
 package final class StreamManager: EnvironmentAccess {

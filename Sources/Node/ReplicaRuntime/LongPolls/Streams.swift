@@ -3,7 +3,7 @@
 package import API
 package import NodeServices
 import Primitives
-import WatchProtocol
+import Watches
 
 /// Produces a stream's data and tracks the stream's position. Each source belongs to exactly one stream.
 package protocol StreamSource: AnyObject {

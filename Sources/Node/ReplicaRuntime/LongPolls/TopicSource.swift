@@ -1,7 +1,7 @@
 import API
 import NodeServices
 import Store
-import WatchProtocol
+import Watches
 
 /// Shares the rendered messages among the streams that are at the same offset, for one event loop iteration.
 final class TopicChunkCache {

@@ -1,12 +1,10 @@
 import API
 import HTTP
-import NodeCore
 package import NodeServices
 import NodeSettings
 import Primitives
 import Replication
 import Store
-import WatchProtocol
 package import Watches
 
 /// Serves watches of keys: `WatchTable` decides what to send, and this class sends it.

@@ -1,12 +1,12 @@
 import Consensus
-import DiskIO
-import NodeCore
 import NodeServices
 import NodeSettings
+import Platform
 package import Primitives
+import Replication
+import Storage
 import Store
 import WAL
-import Workers
 
 /// The highest format level that each member supports, as far as this node knows.
 package struct MemberLevels {

@@ -2,7 +2,6 @@ import API
 import Admission
 import Consensus
 import HTTP
-import NodeCore
 import NodeServices
 import NodeSettings
 import Primitives

@@ -1,9 +1,8 @@
-import NodeCore
 import NodeSettings
-import PeerTransport
 import Primitives
+import Replication
 import Store
-import Wire
+import Transport
 
 /// Updates all per-peer components when the committed membership changes.
 final class MembershipManager: EnvironmentAccess {

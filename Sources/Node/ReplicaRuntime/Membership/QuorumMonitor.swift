@@ -1,10 +1,10 @@
 import API
 import Consensus
-import Gossip
-import NodeCore
+import Messaging
 import NodeServices
 import NodeSettings
 package import Primitives
+import Replication
 package import Store
 
 /// Works out which members are unreachable, and explains the errors that a missing quorum causes.

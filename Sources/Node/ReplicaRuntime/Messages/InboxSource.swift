@@ -1,7 +1,7 @@
 import API
 import NodeServices
 import Store
-import WatchProtocol
+import Watches
 
 /// Streams each message that arrives in an inbox.
 final class InboxSource: StreamSource {

@@ -1,6 +1,6 @@
 package import Diagnostics
 import Primitives
-import TLS
+import Security
 import Telemetry
 
 /// The metrics of the TLS files.

@@ -1,6 +1,6 @@
 import Diagnostics
-import NodeCore
 import NodeSettings
+import Replication
 import Telemetry
 
 /// The metrics that report the results of comparing the replicas' states, and whether this node is out of

@@ -1,4 +1,4 @@
-import DNS
+import ConsulAPI
 import Telemetry
 
 /// The metrics of the DNS port.

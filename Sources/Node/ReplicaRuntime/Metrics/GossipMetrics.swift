@@ -1,7 +1,6 @@
 // Metrics for datagrams, gossip membership and clocks.
 import API
-import Gossip
-import Links
+import Messaging
 import Telemetry
 
 /// The datagram and gossip membership metrics.

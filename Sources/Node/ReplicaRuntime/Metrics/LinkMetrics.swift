@@ -1,6 +1,5 @@
 import API
-import Gossip
-import Links
+import Messaging
 import NodeServices
 import Telemetry
 

@@ -1,11 +1,11 @@
 import API
 import Admission
-import NodeCore
 import NodeServices
 import NodeSettings
 import Primitives
+import Replication
+import Security
 import Store
-import TLS
 
 /// Collects the gauges of all components when `/metrics` is scraped.
 package final class MetricsExporter: EnvironmentAccess {

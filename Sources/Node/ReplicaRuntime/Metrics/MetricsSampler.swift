@@ -1,12 +1,12 @@
 package import API
 import Admission
-import HTTPServer
 import NodeServices
 import NodeSettings
 import Platform
 package import Primitives
 import Store
 import Telemetry
+import Transport
 
 /// Adds a sample to the metrics history at each interval. It reads only a few counters, and never wakes an
 /// idle namespace.

@@ -2,18 +2,17 @@ import API
 import Admission
 import Consensus
 package import ConsulAPI
-package import DNS
 import Diagnostics
-import FaultInjection
 import HTTP
-import NodeCore
+import Messaging
 import NodeServices
 import NodeSettings
 import NodeStorage
 import Platform
 package import Primitives
+import Replication
+import Security
 import Store
-import TLS
 import Telemetry
 import Watches
 

@@ -1,9 +1,9 @@
 // Metrics for the node, its clients and its peers. They are sampled only when the metrics are scraped.
 import API
-import HTTPServer
 import NodeSettings
 import Primitives
 import Telemetry
+import Transport
 
 /// The metrics of a node's state and its HTTP server.
 struct StatusMetrics {

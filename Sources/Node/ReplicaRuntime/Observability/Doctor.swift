@@ -1,9 +1,9 @@
 // The observations that a node keeps in order to answer `parley doctor`.
 package import API
 package import Diagnostics
-package import Gossip
-package import NodeCore
+package import Messaging
 package import Primitives
+package import Replication
 package import Store
 
 /// The recent observations that `parley doctor` evaluates.

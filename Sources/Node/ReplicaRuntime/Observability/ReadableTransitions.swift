@@ -1,7 +1,7 @@
 import API
 import NodeServices
 import Store
-import WatchProtocol
+import Watches
 
 /// The transitions that one caller may read, filtered by its permissions at the time each chunk is sent.
 final class ReadableTransitions: StreamableLog {

@@ -1,8 +1,8 @@
 import Consensus
-package import NodeCore
 import NodeServices
 import NodeSettings
 package import Primitives
+package import Replication
 
 /// Tracks which members are behind, slow or have a stalled disk, as the leader sees or peers report it.
 package final class ReplicaLagTracker: EnvironmentAccess {

@@ -1,7 +1,6 @@
 package import API
 import Admission
 import Consensus
-import NodeCore
 import NodeServices
 import NodeSettings
 package import Primitives

@@ -1,7 +1,7 @@
 import Consensus
-import NodeCore
 import NodeSettings
 import Primitives
+import Replication
 
 /// Probes the peers whose last request failed, and logs the links that fail their tests.
 ///

@@ -1,11 +1,10 @@
-package import FaultInjection
-import NodeCore
+package import Messaging
 import NodeServices
 import NodeSettings
-import PeerTransport
 import Platform
 package import Primitives
-import Wire
+import Replication
+import Transport
 
 /// Applies the active faults to peer traffic, the disk and the event loop. It exists only if fault injection
 /// is enabled.

@@ -1,7 +1,7 @@
+package import NodeServices
 package import NodeSettings
-package import PeerAuthentication
-package import PeerTransport
 import Primitives
+package import Transport
 
 /// Sends requests to peers.
 package protocol PeerChannel: AnyObject {

@@ -1,8 +1,8 @@
-package import HTTPServer
-import NodeCore
 import NodeServices
 import NodeSettings
 import Primitives
+import Replication
+package import Transport
 
 /// Tracks the connections from each peer. When the last one closes, the peer's process may be gone.
 package final class PeerConnections: EnvironmentAccess {

@@ -1,14 +1,12 @@
 import API
 import Consensus
 package import HTTP
-import NodeCore
 package import NodeServices
 import NodeSettings
-import PeerAuthentication
-import PeerTransport
 package import Primitives
+import Replication
 import Store
-import Wire
+import Transport
 
 /// Passes the messages in peer requests and responses to the replica.
 package final class PeerReceiver: EnvironmentAccess {

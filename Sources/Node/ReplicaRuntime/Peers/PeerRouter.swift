@@ -1,8 +1,8 @@
 import API
 import HTTP
 import NodeServices
-import PeerTransport
 import Primitives
+import Transport
 
 /// Routes requests under `/peer/`, and the replies to this node's own peer requests.
 package final class PeerRouter: EnvironmentAccess {

@@ -1,13 +1,11 @@
 import Consensus
 import HTTP
 import JSON
-import NodeCore
 import NodeServices
 import NodeSettings
-import PeerTransport
 package import Primitives
 package import Replication
-import Wire
+import Transport
 
 /// Sends the replica's messages to peers, either in HTTP requests or in the responses to the peers' own
 /// requests.

@@ -2,11 +2,10 @@ import API
 import Consensus
 import Diagnostics
 package import HTTP
-import NodeCore
 package import NodeServices
 import NodeSettings
-import PeerAuthentication
 package import Primitives
+import Replication
 import Store
 
 /// Checks that a peer's request is addressed to this node and has the same history ID (the cluster's random

@@ -1,14 +1,13 @@
 import API
 import Consensus
 import HTTP
-import NodeCore
 import NodeServices
 import NodeSettings
-import PeerTransport
 import Platform
 import Primitives
+import Replication
 import Store
-import Workers
+import Transport
 
 /// Serves checkpoints to peers, and fetches the leader's snapshot no faster than the disk can store it.
 final class SnapshotTransfer: EnvironmentAccess {

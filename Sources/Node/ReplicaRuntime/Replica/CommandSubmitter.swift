@@ -1,7 +1,6 @@
 package import API
 import Admission
 import Consensus
-import NodeCore
 package import NodeServices
 package import Primitives
 import Replication

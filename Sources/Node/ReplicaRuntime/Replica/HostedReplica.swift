@@ -1,7 +1,6 @@
 import API
 import Admission
 import Consensus
-import NodeCore
 import NodeServices
 import Primitives
 import Replication

@@ -1,6 +1,5 @@
 import API
 import Consensus
-import NodeCore
 import NodeServices
 import NodeSettings
 import Primitives

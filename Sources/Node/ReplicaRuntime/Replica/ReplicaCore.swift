@@ -1,12 +1,11 @@
 package import API
 public import Consensus
-public import NodeCore
 import NodeSettings
 import Platform
 package import Primitives
 public import Replication
+import Security
 public import Store
-import TLS
 
 /// The replica's state machine and the requests that wait for it: the part of a ``HostedReplica`` that
 /// components share.

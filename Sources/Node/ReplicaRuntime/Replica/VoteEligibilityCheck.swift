@@ -1,14 +1,14 @@
 import API
-import DiskIO
 import HTTP
-import NodeCore
 import NodeServices
 import NodeSettings
-import PeerTransport
+import Platform
 import Primitives
+import Replication
+import Storage
 import Store
+import Transport
 import WAL
-import Workers
 
 /// Polls the peers at startup to learn whether the cluster is new, and whether this node's data directory is
 /// older than the peers remember. `VoteEligibility` decides whether the node may vote; this class performs

@@ -1,6 +1,5 @@
 import API
 import Admission
-import NodeCore
 import NodeServices
 import Primitives
 import Replication

@@ -2,11 +2,11 @@
 package import API
 package import Admission
 package import HTTP
-package import HTTPServer
 package import NodeServices
 package import Primitives
+import Security
 package import Store
-import TLS
+package import Transport
 
 extension ClientInfo {
     package init(_ connection: ConnectionInfo) {

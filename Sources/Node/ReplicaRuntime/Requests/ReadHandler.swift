@@ -1,14 +1,13 @@
 import API
 import Admission
 import HTTP
-import HTTPServer
-import NodeCore
 import NodeServices
 import Platform
 import Primitives
 import Replication
 import Store
-import WatchProtocol
+import Transport
+import Watches
 
 /// Serves reads and long polls. Large responses are rendered on another thread.
 final class ReadHandler: EnvironmentAccess {

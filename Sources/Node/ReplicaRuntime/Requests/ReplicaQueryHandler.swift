@@ -1,11 +1,11 @@
 package import API
 import Consensus
-import NodeCore
 package import NodeServices
 import NodeSettings
+import Platform
 import Primitives
+import Replication
 import Store
-import Workers
 
 /// Serves queries about a replica, such as its status, metrics and log.
 package final class ReplicaQueryHandler: EnvironmentAccess {

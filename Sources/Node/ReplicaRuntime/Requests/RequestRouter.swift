@@ -1,9 +1,9 @@
 import API
 import Admission
 package import HTTP
-import HTTPServer
 package import NodeServices
 import Primitives
+import Transport
 
 /// The native API's frontend: routes each request, describes it to admission, and passes it on.
 package final class RequestRouter: EnvironmentAccess {

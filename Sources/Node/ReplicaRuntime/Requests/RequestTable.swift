@@ -1,10 +1,11 @@
-package import API
 // Requests that the node has accepted and not yet responded to.
+
+package import API
 import Admission
-package import HTTPServer
 package import NodeServices
 package import Primitives
 package import Store
+package import Transport
 
 /// A request that waits for the replica. Rare and large cases are `indirect`, which keeps the enum small and
 /// cheap to move.

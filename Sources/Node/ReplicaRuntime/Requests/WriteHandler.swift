@@ -1,12 +1,12 @@
 package import API
 import Admission
 import HTTP
-import HTTPServer
-import NodeCore
 package import NodeServices
 import NodeSettings
 import Primitives
+import Replication
 import Store
+import Transport
 
 /// Proposes client writes, and responds when they are applied or rejected.
 package final class WriteHandler: EnvironmentAccess {

@@ -1,5 +1,4 @@
 import Consensus
-import NodeCore
 import NodeServices
 import NodeSettings
 import Platform
@@ -7,7 +6,6 @@ import Primitives
 import Replication
 import Store
 import WAL
-import Workers
 
 /// Applies a replica's ``DiskBudget``. When any replica of the node is low on space, it frees what this one
 /// has preallocated or no longer needs. A worker measures the disk.

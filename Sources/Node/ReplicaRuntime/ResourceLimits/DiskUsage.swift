@@ -1,6 +1,6 @@
-import DiskIO
 import NodeServices
 import Platform
+import Storage
 import WAL
 
 /// A measurement of the disk that has a replica's directory.

@@ -2,7 +2,6 @@ import API
 import Admission
 import Consensus
 package import Diagnostics
-import NodeCore
 import NodeServices
 package import NodeSettings
 import Platform
@@ -11,7 +10,6 @@ import Replication
 import Reservations
 import Store
 import WAL
-import Workers
 
 /// Checks memory and disk ten times a second while the node is active. It tells the replica how many bytes of
 /// writes it may accept, and reports shortages to the peers.

@@ -1,6 +1,5 @@
-package import NodeCore
 import NodeServices
-import Replication
+package import Replication
 
 /// Makes the replicas of namespaces draw on one write allowance and one limit on pending writes. A single
 /// replica can use all of either, and many together can use no more.

@@ -2,15 +2,14 @@ package import API
 import Admission
 import Clocks
 import Consensus
-import Gossip
 package import HTTP
-import HTTPServer
-import Links
+import Messaging
 package import NodeServices
 package import NodeSettings
 import Platform
 package import Primitives
 import Store
+import Transport
 
 /// The one path by which responses reach clients. It counts, audits and traces each of them.
 package final class Responder: EnvironmentAccess {

@@ -1,10 +1,10 @@
 import Consensus
 import Diagnostics
-import NodeCore
 import NodeServices
 import NodeSettings
 import Platform
 import Primitives
+import Replication
 import Store
 
 /// Runs the health checks while this replica leads, and commits changes of status.

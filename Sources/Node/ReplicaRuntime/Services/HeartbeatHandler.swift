@@ -1,6 +1,5 @@
 package import API
 import Consensus
-import NodeCore
 package import Primitives
 import Replication
 package import Store

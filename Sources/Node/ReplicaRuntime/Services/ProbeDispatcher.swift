@@ -1,9 +1,9 @@
 import Consensus
-import NodeCore
 import NodeServices
 import NodeSettings
 import Platform
 import Primitives
+import Replication
 import Store
 
 /// Runs the leader's rounds of probes, on this node and on its peers. On a follower, it runs the probes that

@@ -1,7 +1,7 @@
 import API
-import NodeCore
 import NodeSettings
 package import Primitives
+import Replication
 
 /// Stops a replica gracefully: another one takes over, and the requests in flight finish.
 package final class DrainCoordinator: EnvironmentAccess {

@@ -1,8 +1,7 @@
 import API
-import NodeCore
-import PeerTransport
+import Platform
 import Replication
-import Workers
+import Transport
 
 /// Performs the I/O that the replica requests (its effects): disk writes and peer traffic.
 final class EffectRouter: EnvironmentAccess {

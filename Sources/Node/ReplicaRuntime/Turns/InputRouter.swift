@@ -1,10 +1,10 @@
 import Admission
 import Consensus
-import NodeCore
 import NodeServices
 import NodeSettings
 import Platform
 import Primitives
+import Replication
 
 /// Passes what a replica's workers report to the components that it concerns.
 package final class InputRouter: EnvironmentAccess {

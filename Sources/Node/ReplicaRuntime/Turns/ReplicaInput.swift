@@ -1,10 +1,9 @@
 // Messages between the node's threads. They exchange only values and share no state.
-package import NodeCore
 package import NodeServices
 package import NodeStorage
-package import PeerTransport
 package import Primitives
 package import Replication
+package import Transport
 
 /// A message to a replica from one of its workers.
 package enum ReplicaInput: Sendable {

@@ -1,4 +1,3 @@
-import NodeCore
 import NodeServices
 package import Primitives
 import Replication

@@ -1,12 +1,11 @@
 // The worker that writes checkpoints, serves them to peers and loads the leader's, so that none of this
 // blocks the node loop. It works in small steps and checks its queue between them.
-import NodeCore
 import NodeServices
 import NodeSettings
 import Platform
 import Primitives
+import Replication
 import WAL
-import Workers
 
 /// Executes one replica's checkpoint commands.
 struct CheckpointWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {

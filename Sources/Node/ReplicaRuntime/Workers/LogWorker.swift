@@ -1,11 +1,10 @@
 // The worker that owns the write-ahead log. It uses group commit: it writes all queued commands, syncs once
 // and reports. Commands that arrive during a sync form the next group.
-import NodeCore
 import NodeServices
 import Platform
 import Primitives
+import Replication
 import WAL
-import Workers
 
 /// Executes one replica's log commands.
 struct LogWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {

@@ -1,12 +1,11 @@
 import API
-package import DiskIO
-import NodeCore
 import NodeServices
 import NodeSettings
 package import Platform
 import Primitives
+import Replication
+package import Storage
 package import WAL
-package import Workers
 
 /// The queues between the event loop and one replica's workers.
 package struct ReplicaQueues {

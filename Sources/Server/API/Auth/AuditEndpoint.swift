@@ -3,7 +3,7 @@
 public import HTTP
 public import Primitives
 import Store
-public import WatchProtocol
+public import Watches
 
 /// A request for audit records.
 public struct AuditPlan: Sendable {

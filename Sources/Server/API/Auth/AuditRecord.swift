@@ -5,7 +5,7 @@ public import HTTP
 import JSON
 public import Primitives
 public import Store
-public import WatchProtocol
+public import Watches
 
 /// The parts of a request that the audit log keeps.
 public struct AuditedRequest: Sendable {

@@ -3,7 +3,6 @@
 package import Admission
 package import HTTP
 import JSON
-import JWT
 package import Primitives
 import Store
 

@@ -1,8 +1,8 @@
 // Routes that exchange an issuer's proof of identity for a token.
 
+import Admission
 import HTTP
 import JSON
-import JWT
 import Primitives
 package import Store
 

@@ -1,7 +1,7 @@
 // Parses the settings of issuers and bindings.
 
+import Admission
 import JSON
-import JWT
 import Store
 
 extension AuthRequestBody {

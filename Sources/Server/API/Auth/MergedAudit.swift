@@ -4,7 +4,7 @@ package import HTTP
 import JSON
 package import Primitives
 import Store
-import WatchProtocol
+import Watches
 
 /// What one node is asked for.
 package struct AuditPageRequest: Sendable, Equatable {

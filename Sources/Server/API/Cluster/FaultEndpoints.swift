@@ -1,8 +1,8 @@
 // Fault injection routes.
 
-import FaultInjection
 import HTTP
 import JSON
+import Messaging
 import Primitives
 import Store
 

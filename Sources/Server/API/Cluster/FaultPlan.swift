@@ -1,6 +1,6 @@
 // Fault injection requests and status, with nodes identified by name.
 
-public import FaultInjection
+public import Messaging
 public import Primitives
 
 /// A fault injection request.

@@ -1,8 +1,8 @@
 // Responses to fault injection requests.
 
-import FaultInjection
 public import HTTP
 import JSON
+import Messaging
 import Primitives
 
 extension HTTPAPI {

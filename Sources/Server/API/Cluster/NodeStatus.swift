@@ -2,7 +2,7 @@
 // node-local request (``LocalPlan``).
 
 public import Clocks
-public import Links
+public import Messaging
 public import Primitives
 
 /// A point-in-time snapshot of a node's status.

@@ -1,7 +1,7 @@
 // Responses with a node's SWIM membership view and failure detector state.
 
-public import Gossip
 import JSON
+public import Messaging
 public import Primitives
 
 /// A node's gossip view of the other members, with its statistics.

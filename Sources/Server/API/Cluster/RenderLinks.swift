@@ -1,7 +1,7 @@
 // Rendering of datagram link statistics.
 
 import JSON
-public import Links
+public import Messaging
 
 extension HTTPAPI {
     /// Writes a link's datagram counters for each delivery guarantee.

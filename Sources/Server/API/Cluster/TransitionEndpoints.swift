@@ -6,7 +6,7 @@ public import HTTP
 import JSON
 public import Primitives
 import Store
-public import WatchProtocol
+public import Watches
 
 extension RouteEntry {
     static let transitions: [RouteEntry] = [

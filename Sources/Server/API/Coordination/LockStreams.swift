@@ -4,7 +4,7 @@ import HTTP
 import JSON
 public import Primitives
 public import Store
-public import WatchProtocol
+public import Watches
 
 /// The parameters that determine the content of a lock or election stream. Streams with equal parameters send
 /// identical bytes.

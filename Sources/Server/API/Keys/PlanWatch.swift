@@ -4,7 +4,7 @@ import HTTP
 import JSON
 import Primitives
 import Store
-public import WatchProtocol
+public import Watches
 
 /// A request for a stream of key changes.
 public struct WatchQuery: Sendable {

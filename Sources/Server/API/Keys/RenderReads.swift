@@ -4,7 +4,7 @@ public import HTTP
 import JSON
 import Primitives
 public import Store
-public import WatchProtocol
+public import Watches
 
 /// The result of rendering a read. The rare cases are boxed, because otherwise every result would be as large
 /// as the largest case.

@@ -4,7 +4,7 @@ import HTTP
 import JSON
 public import Primitives
 import Store
-public import WatchProtocol
+public import Watches
 
 extension HTTPAPI {
     func render(

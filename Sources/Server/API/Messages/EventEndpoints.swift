@@ -1,12 +1,12 @@
 // Requests for events, which spread by gossip and need no leader or quorum.
 
 public import Clocks
-public import Gossip
 public import HTTP
 import JSON
+public import Messaging
 public import Primitives
 import Store
-public import WatchProtocol
+public import Watches
 
 extension RouteEntry {
     static let events: [RouteEntry] = [

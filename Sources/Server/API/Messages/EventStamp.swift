@@ -1,5 +1,5 @@
 public import Clocks
-public import Gossip
+public import Messaging
 import Primitives
 
 extension EventOptions {

@@ -4,7 +4,7 @@ package import HTTP
 import JSON
 import Primitives
 import Store
-import WatchProtocol
+import Watches
 
 /// The node that serves an inbox, or the state of a node.
 public enum ParticipantLocation: Sendable, Equatable {

@@ -5,7 +5,7 @@ package import HTTP
 import JSON
 package import Primitives
 package import Store
-package import WatchProtocol
+package import Watches
 
 /// A message as its reader gets it, or a gap in place of missing ones.
 package struct InboxItem: Sendable {

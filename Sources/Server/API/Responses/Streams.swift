@@ -4,7 +4,7 @@ package import HTTP
 import JSON
 import Primitives
 import Store
-package import WatchProtocol
+package import Watches
 
 extension HTTPAPI {
     /// Parses the `max` and `wait` parameters: the item count and the time after which a stream ends. Nil

@@ -69,7 +69,7 @@ extension HTTPAPI {
     /// Returns nil if the request stays as it is; its plan reports any error.
     package func movingBodyParameters(of request: HTTP.Request) -> HTTP.Request? {
         guard !request.body.isEmpty, request.method != .put || !request.hasPathPrefix("/kv/"),
-            let entry = route(of: request)?.entry, !entry.readsBody
+            let entry = route(of: request)?.entry, !entry.properties.readsBody
         else { return nil }
         var moved: HTTP.Request = request
         if let kind = entry.settingKind, request.method == .put || request.method == .patch {

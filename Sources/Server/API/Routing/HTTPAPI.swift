@@ -264,7 +264,7 @@ public struct HTTPAPI: Sendable {
         traits: inout RequestTraits
     ) throws(Problem) -> Plan {
         let entry = routeIndex.entry
-        if !entry.readsBody, !request.body.isEmpty {
+        if !entry.properties.readsBody, !request.body.isEmpty {
             var moved: HTTP.Request = request
             try BodyParameters.move(in: &moved, on: entry)
             return try plan(routeIndex, capture: capture, second: second, request: moved, traits: &traits)

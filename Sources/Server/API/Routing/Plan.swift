@@ -5,7 +5,7 @@ public import Clocks
 public import HTTP
 public import Primitives
 public import Store
-public import WatchProtocol
+public import Watches
 
 /// The work that the node must do for a request. Rare and large cases are boxed, so that it is cheap to move.
 public enum Plan: Sendable {

@@ -120,7 +120,7 @@ extension HTTPAPI {
             throw Problem(.badRequest, "there is more than one Authorization header")
         }
         guard route.method != .get else { return }
-        if route.rejectsIdempotencyKey, request.field("idempotency-key") != nil {
+        if route.properties.rejectsIdempotencyKey, request.field("idempotency-key") != nil {
             throw Problem(
                 .badRequest, "\(route.method.name) \(route.pattern) does not support Idempotency-Key"
             )

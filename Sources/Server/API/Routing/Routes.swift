@@ -42,6 +42,15 @@ public final class RouteEntry: Sendable {
         var specificErrors: [ProblemCode] = []
     }
 
+    struct Properties {
+        /// If not, the body may carry the parameters.
+        var readsBody: Bool = false
+        /// Whether a namespace with shards serves this list by merging theirs.
+        var mergesShards: Bool = false
+        /// Set for the routes that don't go through the log, and would otherwise ignore the header.
+        var rejectsIdempotencyKey: Bool = false
+    }
+
     /// The OpenAPI operation ID.
     public let name: String
     /// The HTTP method. A GET route also serves HEAD.
@@ -55,10 +64,7 @@ public final class RouteEntry: Sendable {
     public let parameters: [Parameter]
     /// Whether the path pattern has a placeholder such as `{name}`. No pattern has more than two.
     let hasCapture: Bool
-    /// If not, the body may carry the parameters.
-    private(set) var readsBody: Bool = false
-    /// Whether a namespace with shards serves this list by merging theirs.
-    private(set) var mergesShards: Bool = false
+    let properties: Properties
     /// Set if the route reads, changes or deletes one setting.
     package let settingKind: Setting.Kind?
     /// The class of all the route's requests, unless their operation or their `wait` changes it.
@@ -68,24 +74,22 @@ public final class RouteEntry: Sendable {
     /// Whether the route concerns users, roles or tokens. These routes require authentication as soon as a
     /// user exists.
     public let isAuthRoute: Bool
-    /// Set for the routes that don't go through the log, and would otherwise ignore the header.
-    private(set) var rejectsIdempotencyKey: Bool = false
     /// Whether a write honours `If-Match` and `If-None-Match`.
     let takesPrecondition: Bool
     let planner: Planner
-    private(set) var documentation: Documentation
+    let documentation: Documentation
     /// The names of ``parameters``.
     private let parameterNames: [[UInt8]]
 
     init(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
         _ parameters: [Parameter] = [], documentation: Documentation = Documentation(),
-        planner: @escaping Planner
+        properties: Properties = Properties(), planner: @escaping Planner
     ) {
         (self.name, self.method, self.pattern, self.planner) = (name, method, pattern, planner)
         self.authorization = authorization
         self.parameters = parameters + Parameter.presentation
-        self.documentation = documentation
+        (self.documentation, self.properties) = (documentation, properties)
         parameterNames = self.parameters.map { Array($0.rawValue.utf8) }
         hasCapture = pattern.contains("{")
         settingKind = Setting.Kind(method, pattern)
@@ -108,7 +112,9 @@ public final class RouteEntry: Sendable {
 
     /// Returns a copy with amended documentation.
     func documented(_ amend: (inout Documentation) -> Void) -> RouteEntry {
-        amended { amend(&$0.documentation) }
+        var amended: Documentation = documentation
+        amend(&amended)
+        return copy(amended, properties)
     }
 
     /// Declares that the route has a body of its own, which therefore cannot carry the parameters.
@@ -120,10 +126,16 @@ public final class RouteEntry: Sendable {
     /// Declares that the lists of all shards are merged.
     func mergingShards() -> RouteEntry { amended { $0.mergesShards = true } }
 
-    private func amended(_ amend: (inout RouteEntry) -> Void) -> RouteEntry {
-        var copy: RouteEntry = self
-        amend(&copy)
-        return copy
+    private func amended(_ amend: (inout Properties) -> Void) -> RouteEntry {
+        var amended: Properties = properties
+        amend(&amended)
+        return copy(documentation, amended)
+    }
+
+    private func copy(_ documentation: Documentation, _ properties: Properties) -> RouteEntry {
+        RouteEntry(
+            name, method, pattern, authorization, parameters.dropLast(Parameter.presentation.count),
+            documentation: documentation, properties: properties, planner: planner)
     }
 
     /// Returns the accepted parameter with this name.

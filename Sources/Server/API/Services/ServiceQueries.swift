@@ -4,7 +4,7 @@ import HTTP
 import JSON
 package import Primitives
 package import Store
-package import WatchProtocol
+package import Watches
 
 /// Selects instances by tags and status.
 struct InstanceFilter: Hashable, Sendable {

@@ -4,7 +4,7 @@ import HTTP
 import JSON
 package import Primitives
 package import Store
-package import WatchProtocol
+package import Watches
 
 /// A client's position in a topic.
 package struct TopicReader: Sendable {

@@ -1,8 +1,8 @@
 import Admission
-import Cryptography
 import HTTP
 import JSON
 import Primitives
+import Security
 import Store
 
 /// Serves `/v1/session`.

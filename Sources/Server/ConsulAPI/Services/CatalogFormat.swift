@@ -1,5 +1,5 @@
-import Cryptography
 import JSON
+import Security
 import Store
 
 /// A host in the catalog.

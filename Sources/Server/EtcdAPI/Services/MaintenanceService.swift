@@ -1,6 +1,6 @@
 import Admission
-import Cryptography
 import Primitives
+import Security
 import Store
 
 /// Serves the Maintenance service.

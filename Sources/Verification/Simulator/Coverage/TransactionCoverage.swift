@@ -2,7 +2,6 @@ import Consensus
 import Primitives
 import Replication
 import Store
-import Wire
 
 extension CoverageMark {
     static let transactions: [CoverageMark: String] = [

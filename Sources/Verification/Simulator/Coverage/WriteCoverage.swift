@@ -1,9 +1,7 @@
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 import Store
-import Wire
 
 extension CoverageMark {
     static let writes: [CoverageMark: String] = [

@@ -1,8 +1,7 @@
 import Consensus
 public import DiskSimulator
-public import NodeCore
 public import Primitives
-import Replication
+public import Replication
 import Store
 import WAL
 

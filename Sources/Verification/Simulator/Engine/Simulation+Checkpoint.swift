@@ -2,8 +2,8 @@
 // and its disk operations all happen at either the start or the end of that time.
 
 import DiskSimulator
-import NodeCore
 import Primitives
+import Replication
 
 extension Simulation {
     /// Starts the checkpoint thread's next batch of commands, if any are queued.

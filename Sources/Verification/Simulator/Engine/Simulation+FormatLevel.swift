@@ -1,7 +1,6 @@
 // A simulated cluster commits the oldest served level by itself, and its leader raises that as in production.
 
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 import Store

@@ -6,8 +6,8 @@
 
 import Consensus
 import DiskSimulator
-import NodeCore
 import Primitives
+import Replication
 import WAL
 
 extension Simulation {

@@ -1,10 +1,8 @@
 // Notifies removed nodes of their removal, as the production event loop does.
 
 import Consensus
-import NodeCore
 import Primitives
 import Replication
-import Wire
 
 extension Simulation {
     /// Rejects a peer request whose sender is no longer a member. Returns whether it did.

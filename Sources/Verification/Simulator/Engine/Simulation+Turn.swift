@@ -2,7 +2,6 @@
 // that the node returns.
 
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 import Store

@@ -2,7 +2,6 @@
 
 import Consensus
 import DiskSimulator
-import NodeCore
 import Primitives
 import Replication
 import WAL

@@ -3,7 +3,6 @@
 
 import Consensus
 import DiskSimulator
-import NodeCore
 public import Primitives
 import Replication
 import Store

@@ -1,5 +1,5 @@
-public import NodeCore
 public import Primitives
+public import Replication
 
 /// One step of a run, as observers see it.
 public struct Step: ~Copyable {

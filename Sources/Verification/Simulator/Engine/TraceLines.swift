@@ -1,11 +1,9 @@
 // A human-readable trace of a run, with one line per step.
 
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 import Store
-import Wire
 
 /// Writes a line for each step, to a closure or a bounded buffer.
 public final class TraceLines: Observer {

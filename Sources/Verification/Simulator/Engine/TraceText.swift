@@ -2,12 +2,10 @@
 
 import Consensus
 import Linearizability
-import NodeCore
 import Primitives
 import Replication
 import Store
 import WAL
-import Wire
 
 enum TraceText {
     static func text(_ transmission: Transmission) -> String {

@@ -2,7 +2,6 @@
 // verify that the divergence is detected.
 
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 import Store

@@ -1,7 +1,6 @@
 // The last part of a run: the healthy, idle cluster must tolerate one disturbance at a time.
 
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 

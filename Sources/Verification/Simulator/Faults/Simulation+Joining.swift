@@ -3,7 +3,6 @@
 
 import Consensus
 import DiskSimulator
-import NodeCore
 import Primitives
 import Replication
 import Store

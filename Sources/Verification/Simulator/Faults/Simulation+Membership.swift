@@ -1,11 +1,9 @@
 // The simulated operator requests membership changes, and the leader applies them.
 
 import Consensus
-import NodeCore
 import Primitives
 import Replication
 import Store
-import Wire
 
 extension Simulation {
     /// Whether this run has membership changes.

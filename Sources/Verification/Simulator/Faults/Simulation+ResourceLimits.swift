@@ -1,7 +1,6 @@
 // Faults that limit a machine's memory or swap two machines' disks.
 
 import DiskSimulator
-import NodeCore
 import Primitives
 import Replication
 import Store

@@ -2,11 +2,9 @@
 
 import Consensus
 import DiskSimulator
-import NodeCore
 import Primitives
 import Replication
 import Store
-import Wire
 
 /// Checks all invariants during a simulation, and counts coverage marks (noteworthy situations that a run
 /// reached).

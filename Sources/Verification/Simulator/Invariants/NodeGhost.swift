@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 import WAL
 

@@ -1,8 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
 import Replication
-import Wire
 
 /// An event on one node, identified by its 0-based index, or in the whole cluster.
 ///

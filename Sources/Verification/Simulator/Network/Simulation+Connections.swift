@@ -1,7 +1,7 @@
 // How peers detect that a process has ended or that connections have broken.
 
-import NodeCore
 import Primitives
+import Replication
 
 extension Simulation {
     /// Closes the connections of a process that has ended. Peers notice this unless the machine lost power.

@@ -1,8 +1,8 @@
 // Snapshots that a node fetches from another in chunks, as the production transport does.
 
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 
 extension Simulation {
     /// The bit that distinguishes a chunk request from other peer requests.

@@ -5,9 +5,8 @@
 // fail immediately for a short time. A failure reported as "not delivered" is always accurate, but many
 // undelivered requests are reported as "may have arrived".
 
-import NodeCore
 import Primitives
-import Wire
+import Replication
 
 extension Simulation {
     private static var sendTimeout: Int64 { 2_000_000_000 }

@@ -2,8 +2,8 @@
 // detect a data loss. Each request always has exactly one scheduled event: its arrival, the arrival of the
 // reply, or its failure.
 
-import NodeCore
 import Primitives
+import Replication
 
 /// A peer state request in flight, with its reply.
 struct PeerStateRequest {

@@ -1,6 +1,5 @@
 // Clients, and the handling of their requests as in the production HTTP layer.
 
-import NodeCore
 import Primitives
 import Replication
 import Store

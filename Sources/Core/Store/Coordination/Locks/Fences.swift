@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 // Fencing tokens (called sequencers in Chubby, OSDI 2006, section 2.4). A lock holder may stall, lose the
 // lock to another client, and then continue writing. To prevent this, a write can name the tokens that it

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// The delay after a task's failed attempt, in milliseconds. It doubles with each failure.
 package struct TaskBackoff: Sendable, Equatable {

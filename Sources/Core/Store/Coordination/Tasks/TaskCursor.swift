@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// The tasks that a bulk retry or cancellation has yet to examine.
 public struct TaskCursor: Sendable, Equatable, CustomStringConvertible {

@@ -1,8 +1,7 @@
 import HTTP
-import HTTPServer
-import PeerTransport
 import Primitives
 import Reservations
+import Transport
 
 /// Turns the frames of the peers' channels into requests, and responses into frames.
 final class ChannelServer {

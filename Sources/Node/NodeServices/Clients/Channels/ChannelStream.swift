@@ -1,8 +1,7 @@
 import HTTP
-import HTTPServer
-import PeerTransport
 import Primitives
 import Reservations
+import Transport
 
 /// The end of a channel that receives requests.
 final class ServerChannel {

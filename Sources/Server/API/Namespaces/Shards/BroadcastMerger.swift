@@ -1,7 +1,7 @@
 import HTTP
 import JSON
 import Primitives
-import WatchProtocol
+import Watches
 
 /// Sends the same request to all shards, and combines their small responses.
 final class BroadcastMerger: ShardMerger {

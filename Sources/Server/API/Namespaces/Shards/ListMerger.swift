@@ -2,7 +2,7 @@ import HTTP
 import JSON
 import Primitives
 import Store
-import WatchProtocol
+import Watches
 
 /// Merges the shards' lists in key order. It reads each shard in small pages, all at the revision of that
 /// shard's first page.

@@ -2,7 +2,7 @@ package import HTTP
 import JSON
 import Primitives
 import Store
-import WatchProtocol
+import Watches
 
 /// The next thing to do for a request that spans shards.
 package enum MergeStep {

@@ -1,7 +1,7 @@
 package import HTTP
 import Primitives
 package import Store
-import WatchProtocol
+import Watches
 
 /// Where a request for a sharded namespace goes.
 package enum ShardRoute {
@@ -216,7 +216,7 @@ package struct ShardRouter {
         case .difference(let difference):
             return sharding.shard(of: difference.range).map { route(request, to: [$0]) }
                 ?? needsShard(request, "a diff of this range")
-        case .query(let list) where entry.mergesShards:
+        case .query(let list) where entry.properties.mergesShards:
             query = .init(fingerprint: list.fingerprint, limit: limit, link: PageLink(request))
             if entry.name == "listParticipants" { query.nameField = "participant" }
         default: return needsShard(request, entry.pattern)

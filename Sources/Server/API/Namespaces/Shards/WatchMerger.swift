@@ -1,7 +1,7 @@
 import HTTP
 import JSON
 import Primitives
-import WatchProtocol
+import Watches
 
 /// Merges the shards' watch streams. Each shard's order is kept, and each complete revision comes with the
 /// position from which a new stream would continue.

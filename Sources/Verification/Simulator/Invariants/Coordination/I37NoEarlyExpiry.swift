@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// Leases, waits, lock delays, message delays and visibility timeouts never expire early. Each is measured in

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// After every committed entry, leases, leased keys, lock holders and waiters match ``LockReferenceModel``. A

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// A command with fencing tokens is applied only if all the tokens are current at its position in the log;

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// Queues deliver each message to one receiver at a time, oldest first, until it is acknowledged, and lose

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// A request with an idempotency key is applied once, however often and through whichever nodes it is

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// After every committed entry, barriers, their parties and their responses match ``BarrierModel``. A

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// After every committed entry, tasks, claims and workers match ``TaskModel``. A finished task is never

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// Work timeouts never expire early in the simulator's true time (``TimedSpan``), whatever happens to wall

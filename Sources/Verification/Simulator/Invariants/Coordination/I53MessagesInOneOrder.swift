@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// After every committed entry, each inbox holds the messages sent to it through the Raft log, in log order,

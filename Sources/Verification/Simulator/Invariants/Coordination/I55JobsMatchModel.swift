@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// After every committed entry, jobs and their results match a simple list-based model. The model copies

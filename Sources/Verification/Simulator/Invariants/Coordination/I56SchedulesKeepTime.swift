@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// A cron schedule adds a task when the wall-clock time recorded in the log reaches a scheduled minute, and

@@ -1,7 +1,7 @@
 import Consensus
 import DiskSimulator
-import NodeCore
 import Primitives
+import Replication
 
 /// After a failed sync the disk's contents are unknown, and a later successful sync proves nothing (Rebello
 /// et al., "Can Applications Recover from fsync Failures?", ATC 2020). So the log must report nothing more as

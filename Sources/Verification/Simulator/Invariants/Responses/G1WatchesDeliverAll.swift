@@ -1,8 +1,7 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
-import WatchProtocol
 import Watches
 
 /// A watch client receives every committed change since it started, exactly once, in order and grouped by

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 import Store
 
 /// Thesis, chapter 5: a snapshot replaces the log up to its last included entry, so it must hold the state

@@ -1,6 +1,6 @@
 import Consensus
-import NodeCore
 import Primitives
+import Replication
 
 /// Thesis, figure 5.3: a snapshot replaces only the entries that it covers, so a node that has already
 /// applied more keeps its state. Invariant I26 checks that a crash during installation leaves either the old

@@ -1,7 +1,7 @@
 import Consensus
 import DiskSimulator
-import NodeCore
 import Primitives
+import Replication
 
 /// Thesis, chapter 5: a server may discard log entries only after a snapshot that covers them is durable.
 final class CompactionIsCovered: Invariant {

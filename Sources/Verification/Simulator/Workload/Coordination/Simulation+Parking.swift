@@ -1,6 +1,5 @@
 // Handles requests that wait in the state machine, such as for a lock, as the production event loop does.
 
-import NodeCore
 import Primitives
 import Replication
 import Store

@@ -1,0 +1,116 @@
+import Messaging
+import NodeServices
+import NodeSettings
+import Primitives
+import ReplicaRuntime
+import Store
+import Transport
+
+/// Orders the replicas to which a request may be relayed: healthy ones first, then the leader for a write,
+/// then the nearest.
+final class ReplicaSelector: EnvironmentAccess {
+    enum Preference {
+        case leader, nearest
+        /// The same replica for as long as it works, which a client that downloads a backup depends on.
+        case stable
+    }
+
+    private struct Route: Hashable { let group: GroupID, node: NodeID }
+
+    /// How long a replica that has failed is tried last.
+    private static let avoidance: Instant.TimeAmount = .seconds(5)
+    /// How long a changed zone or a deleted group may stay in the caches.
+    private static let cacheDuration: Instant.TimeAmount = .seconds(10)
+
+    let environment: NodeEnvironment
+    private let root: RootReplica
+    private let host: NamespaceHost
+    private let health: MemberHealth
+    private let zone: [Substring]
+    private var avoided: [Route: Instant] = [:]
+    /// The name of each group's leader, according to the response to the last write.
+    private var leaders: [GroupID: String] = [:]
+    /// How many leading parts of its zone each node shares with this one.
+    private var sharedDomains: [NodeID: Int] = [:]
+    private var cacheExpiry: Instant = .zero
+
+    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
+        environment = root.environment
+        self.root = root
+        self.host = host
+        self.health = health
+        zone = root.configuration.zone.split(separator: "/")
+    }
+
+    /// Returns the nodes that may serve a namespace, the best first.
+    func candidates(of namespace: Namespace, preferring preference: Preference = .nearest) -> [NodeID] {
+        if cacheExpiry <= now { expireCaches() }
+        let replicas: [ReplicaAssignment] = namespace.replicas
+        let localID: NodeID = memberList.localID
+        let leader: NodeID? = preference == .leader ? leader(of: namespace) : nil
+        let first: Int = Int((localID.rawValue &+ namespace.group.rawValue) % UInt64(max(1, replicas.count)))
+        var ranked: [(rank: (Int, Int, Int, Int, Int), node: NodeID)] = []
+        for (index, replica) in replicas.enumerated() where !isPartitioned(from: replica.node) {
+            let isLocal: Bool = replica.node == localID
+            guard !isLocal || host.loops[namespace.group]?.status.acceptsClients == true else { continue }
+            // A leaving replica may have left already, and its successor may not be a confirmed voter yet.
+            let state: Int = !replica.isVoter ? 2 : replica.isLeaving ? 1 : 0
+            let isAvoided: Bool = preference != .stable && health.avoided.contains(replica.node)
+            let rank: (Int, Int, Int, Int, Int) = (
+                isWorking(replica.node, in: namespace.group) ? 0 : 1, state,
+                isAvoided ? 3 : isLocal ? 0 : replica.id == leader ? 1 : 2,
+                -domains(sharedWith: replica.node),
+                (index + replicas.count - first) % replicas.count
+            )
+            ranked.append((rank, replica.node))
+        }
+        return ranked.sorted { $0.rank < $1.rank }.map(\.node)
+    }
+
+    var isLocalNodeSlow: Bool { health.outliers.contains(memberList.localID) }
+
+    func avoid(_ node: NodeID, for group: GroupID) {
+        avoided[Route(group: group, node: node)] = now + Self.avoidance
+    }
+
+    func recordLeader(_ name: String, of group: GroupID) { leaders[group] = name }
+
+    func gossipState(of node: NodeID) -> MemberState {
+        node == memberList.localID
+            ? .alive : root.process.shared.mainLoop.datagrams.membership.state(of: node) ?? .dead
+    }
+
+    /// Whether an injected fault blocks the link.
+    func isPartitioned(from node: NodeID) -> Bool {
+        guard let table = root.process.shared.mainLoop.faultControl?.table else { return false }
+        return table.isBlocked(memberList.localID, node, at: now)
+            || table.isBlocked(node, memberList.localID, at: now)
+    }
+
+    /// Gossip also reaches a node through others, so it does not reveal a broken link.
+    private func isWorking(_ node: NodeID, in group: GroupID) -> Bool {
+        if !avoided.isEmpty, now < avoided[Route(group: group, node: node)] ?? .zero { return false }
+        return gossipState(of: node) == .alive && root.process.peers.probe(node)
+    }
+
+    private func leader(of namespace: Namespace) -> NodeID? {
+        guard let name = leaders[namespace.group] else { return host.preferredLeaders[namespace.group] }
+        return namespace.replicas.first { $0.nodeName == name }?.id
+    }
+
+    private func domains(sharedWith node: NodeID) -> Int {
+        guard !zone.isEmpty else { return 0 }
+        if let count = sharedDomains[node] { return count }
+        let other: [Substring] = root.core.keyspace.placement(of: node).report.zone.split(separator: "/")
+        let count: Int = zip(zone, other).prefix { $0 == $1 }.count
+        sharedDomains[node] = count
+        return count
+    }
+
+    private func expireCaches() {
+        cacheExpiry = now + Self.cacheDuration
+        avoided = avoided.filter { now < $0.value }
+        leaders = leaders.filter { host.preferredLeaders[$0.key] != nil }
+        sharedDomains = [:]
+    }
+}

@@ -1,0 +1,384 @@
+import Admission
+import Consensus
+package import HTTP
+package import NodeServices
+package import NodeSettings
+package import NodeStorage
+package import Platform
+package import Primitives
+import Replication
+import Storage
+package import Store
+package import Transport
+import WAL
+
+/// One replica of a namespace. It takes its turns within those of its event loop.
+package final class NamespaceReplica: EnvironmentAccess {
+    /// The longest time between turns. Some components do periodic work without a deadline.
+    private static let maxSleep = Instant.TimeAmount.milliseconds(500)
+    /// A failing disk or link works now and then, and takes a while to count as failed again.
+    private static let recoveryTime: Instant.TimeAmount = .seconds(5)
+
+    package let environment: NodeEnvironment
+    package let directory: ReplicaDirectory
+    package let handle: ReplicaHandle
+    package let core: ReplicaCore
+    package let mailbox: Mailbox<ReplicaInput>
+    private let components: ReplicaComponents
+    private let mirror: AccessMirror
+    private let root: RootLink
+    private let clock: LoopClock
+    private let locator: ReplicaLocator
+    private let placement: PlacementFollower
+    private let workers: ReplicaWorkers
+    /// Holds the lock on the directory.
+    private let lock: DataDirectory<PosixDisk>
+    private var isClosed: Bool = false
+    private var isInTurn = false
+    private var nextTurn = Instant.zero
+    /// Whether the deadline depends on what clients read, which changes outside this replica's turns.
+    package private(set) var hasOutput = false
+    /// Whether the group is quiescent, or this replica has not heard from its leader since.
+    package private(set) var isWaking = false
+    /// Whether the group made progress without this replica in its last turn.
+    package private(set) var isLeftBehind: Bool = false
+    let observer: ReplicaObserver
+    private var avoidedUntil: Instant = .zero
+    /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
+    /// credentials.
+    private var holdRequests: [UInt32: Request] = [:]
+    /// Called when a turn begins.
+    package var onWake: () -> Void = {}
+    private var detachedHolds: Set<RequestHandle> = []
+
+    /// Takes over the loaded state, and starts the workers.
+    package init(
+        _ namespace: Namespace, from loaded: LoadedReplica, divisor: Int, shared: SharedServices,
+        root: RootLink,
+        requests: InFlightRequests.Storage, report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) throws {
+        guard var restored = loaded.restored.take() else { preconditionFailure("a replica starts only once") }
+        let directory: ReplicaDirectory = loaded.directory
+        let replica = restored.takeReplica()
+        let members = MemberList(
+            cluster: loaded.cluster, localID: directory.replica, members: Self.members(of: namespace, replica)
+        )
+        let environment = NodeEnvironment(
+            configuration: loaded.configuration, memberList: members,
+            policy: .namespace, ledger: shared.ledger,
+            report: Self.logger(for: namespace.name, report))
+        environment.account.divisor = divisor
+        environment.isJoining = namespace.isJoining(directory.replica)
+        for note in restored.notes { environment.report(.warning(note)) }
+        let eligibility = VoteEligibility(
+            localID: members.localID, peers: members.peers.map(\.id), voterState: restored.voterState,
+            newDisk: restored.newDisk, at: environment.now)
+        let queues = try ReplicaQueues()
+        let locator = ReplicaLocator(
+            environment: environment, namespace: namespace, root: root, shared: shared)
+        let core = ReplicaCore(
+            environment: environment, replica: consume replica, eligibility: eligibility, seed: loaded.seed)
+        if namespace.isReady { core.assumeBootstrapped() }
+
+        let resources: ReplicaResources = ReplicaResources(
+            queues: queues, peerChannel: locator, directory: restored.directory,
+            backupWriter: loaded.backupWriter, records: loaded.records)
+        let services: RequestServices = RequestServices(
+            core: core, shared: shared, resources: resources, requests: requests)
+        let network: NetworkComponents = NetworkComponents(services: services, resources: resources)
+        network.formatLevels.rootLevel = { root.snapshot.level }
+        let components: ReplicaComponents = ReplicaComponents(
+            services: services, network: network, resources: resources, locator: locator)
+        let mirror = AccessMirror(services: services, root: root, namespace: namespace.baseName)
+        let placement = PlacementFollower(
+            services: services, root: root, namespace: namespace)
+        services.admissionHost.authority = mirror
+        services.clocks.countersFrom = namespace.restored.countersFrom
+        components.operations.backups.lag.setGroup(
+            createdAt: namespace.createdAt, isReady: namespace.isReady)
+        try components.prepare()
+
+        let store = restored.checkpoints
+        let lock = restored.directory
+        workers = ReplicaWorkers(
+            log: restored.log, on: shared.workers.namespaceLogs, store: store, services: services,
+            awaitsRestoredData: namespace.isRestoring && !namespace.isDeferred
+                && !namespace.isSeeded(on: directory.replica))
+        self.core = core
+        handle = ReplicaHandle(components)
+        clock = shared.clock
+        observer = ReplicaObserver(components)
+        (self.environment, self.directory, self.components) = (environment, directory, components)
+        (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
+        mailbox = queues.mailbox
+        self.lock = lock
+        services.admission.scheduler.onResume = { [weak self] in if self?.isClosed == false { self?.wake() } }
+    }
+
+    /// Returns the group's members according to its own state and the catalogue, either of which may be
+    /// behind.
+    private static func members(of namespace: Namespace, _ replica: borrowing Replica) -> [ClusterMember] {
+        var members = replica.members
+        for assigned in namespace.replicas where !members.contains(where: { $0.id == assigned.id }) {
+            guard !replica.hasRemoved(assigned.id) else { continue }
+            members.append(ClusterMember(id: assigned.id, name: assigned.nodeName, url: ""))
+        }
+        return members.sorted { $0.id < $1.id }
+    }
+
+    /// Names the namespace in log messages, and drops the events that describe the node as a whole.
+    private static func logger(
+        for name: String, _ report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) -> @Sendable (NodeLogEvent) -> Void {
+        { event in
+            switch event {
+            case .warning(let text): report(.warning("namespace \(name): \(text)"))
+            case .notice(let text), .transition(let text): report(.notice("namespace \(name): \(text)"))
+            case .request: report(event)
+            case .listening, .member, .leader, .level, .stopping: break
+            }
+        }
+    }
+
+    package var backups: BackupCoordinator { components.operations.backups }
+    package var doctor: Doctor { components.services.doctor }
+    package var namespace: Namespace { placement.namespace }
+
+    /// Whether clients should use this replica. One that is joining or has left has no current data.
+    package var acceptsClients: Bool {
+        let isVoter = core.raft.configuration.isVoter(memberList.localID)
+        let isRebuilding: Bool =
+            core.currentAsOf == nil && core.eligibility.bootstrap?.isReplaced == true
+        return isVoter && !isRebuilding && !core.isRemoved && !environment.isStopping
+            && core.outOfService == nil && !root.snapshot.freshness.obsoleteGroups.contains(directory.group)
+    }
+
+    /// Whether the replica is still copying its data, so that its group does not depend on it.
+    package var isJoining: Bool {
+        namespace.isJoining(directory.replica)
+            && !core.raft.configuration.isVoter(directory.replica)
+    }
+
+    package var servesRequests: Bool { acceptsClients && placement.namespace.servesClients }
+    /// Whether the replica takes no new requests, but will still respond to some.
+    package var isFinishingRequests: Bool {
+        !servesRequests && !isDrained && !components.hostedReplica.isIdle
+    }
+    package var isQuiescent: Bool { core.isQuiescent }
+    /// The version of the permissions that this node has. The replica's copy follows it.
+    package var nodeAccessVersion: UInt64 { root.snapshot.access.version }
+    /// The members of the whole cluster.
+    package var nodes: MemberList { root.snapshot.memberList }
+
+    package var status: ReplicaSummary {
+        let acceptsClients: Bool = acceptsClients
+        return ReplicaSummary(
+            acceptsClients: acceptsClients,
+            servesRequests: acceptsClients && placement.namespace.servesClients,
+            isLeftBehind: isLeftBehind, isWaking: isWaking, isQuiescent: isQuiescent, isDrained: isDrained,
+            hasSizeLimit: core.keyspace.sizeLimit.isSet,
+            outOfServiceReason: core.outOfService?.reason,
+            accessVersion: root.snapshot.freshness.isUsable ? mirror.version : nil)
+    }
+
+    /// Keeps the group from quiescing, or wakes it.
+    package func recordActivity() {
+        wake()
+        core.node.wake(at: now, wall: logTime)
+    }
+
+    package func submit(_ action: some Action) {
+        wake()
+        handle.submitter.submitInternal(.act(AnyAction(action)))
+    }
+
+    /// Asks the group's leader for a leader transfer to this replica.
+    package func requestLeadership() {
+        guard !core.isLeader, !core.raft.isStorageDegraded, let leader = core.raft.leader else { return }
+        recordActivity()
+        components.network.peerSender.send(.transfer(to: directory.replica), to: leader)
+    }
+
+    package func receive(_ snapshot: RootSnapshot) {
+        root.snapshot = snapshot
+        locator.update(namespace)
+    }
+
+    package func receive(_ report: PeerReport) {
+        // Half of all responses are empty, and need a turn only if messages have waited for them.
+        if case .responded(_, _, 204, _) = report, !isInTurn, core.node.hasSentAllMessages {
+            environment.now = max(now, clock.now)
+        } else {
+            wake()
+        }
+        components.inputRouter.route(.peer(report))
+    }
+
+    package func peerClosed(_ connection: ConnectionID) {
+        guard components.cluster.peerConnections.contains(connection) else { return }
+        wake()
+        components.cluster.peerConnections.remove(connection)
+    }
+
+    package func receive(_ reply: RootReply) {
+        guard !isClosed else { return }
+        mirror.receive(reply)
+        onWake()
+    }
+
+    package func setPreferredLeader(_ replica: NodeID?) { placement.setPreferredLeader(replica) }
+
+    package func update(_ namespace: Namespace) {
+        invariant(namespace.group == directory.group, "a replica never changes its group")
+        if namespace != placement.namespace { recordActivity() }
+        if namespace.version != placement.namespace.version { components.operations.backups.flush() }
+        placement.namespace = namespace
+        environment.isJoining = namespace.isJoining(directory.replica)
+        locator.update(namespace)
+    }
+
+    // MARK: Turns
+
+    package var deadline: Instant {
+        if isInTurn || mirror.hasResults { return .zero }
+        return hasOutput ? min(nextTurn, nextWork) : nextTurn
+    }
+
+    private var nextWork: Instant { min(components.turn.deadline, mirror.deadline, placement.deadline) }
+
+    /// Begins a turn, if none has begun. Every input to the components must follow this call.
+    package func wake() {
+        guard !isInTurn else { return }
+        onWake()
+        isInTurn = true
+        environment.now = max(now, clock.now)
+        environment.replicaCount = root.snapshot.replicaCount
+        components.services.clocks.updateWallTime()
+        core.node.setServesClients(root.snapshot.servesClients)
+        components.turn.begin()
+    }
+
+    package func finishTurn() {
+        invariant(!isClosed, "a closed replica has no workers")
+        wake()
+        let replica = components.hostedReplica
+        core.node.setHasClients(
+            hasOutput || !replica.isIdle || !replica.holds.isEmpty || environment.isStopping
+                || !placement.namespace.isSettled || replica.health.isActive)
+        components.turn.runTimers()
+        mirror.advance()
+        placement.advance()
+        components.turn.replicate()
+        components.turn.deliver()
+        core.sharedAllowance?.finishTurn(&core.node)
+        (isInTurn, isWaking) = (false, core.isUnconfirmed)
+        updateProgress()
+        hasOutput =
+            components.hostedReplica.hasOutput || !components.services.buffers.isEmpty
+            || !components.operations.downloads.isEmpty
+        nextTurn = min(nextWork, now + Self.maxSleep * (isQuiescent ? 20 : 1))
+    }
+
+    private func updateProgress() {
+        let hasEvidence: Bool = core.node.isLeftBehind(at: now)
+        if hasEvidence { avoidedUntil = now + Self.recoveryTime }
+        let isAvoided: Bool = now < avoidedUntil && !core.isLeader
+        let wasLeftBehind: Bool = exchange(&isLeftBehind, with: hasEvidence || isAvoided)
+        guard isLeftBehind, !wasLeftBehind, servesRequests else { return }
+        let cause: String = core.raft.leader == nil ? "reaches no leader" : "waits for its disk"
+        report(.notice("this node's replica \(cause), so its requests go to the other replicas"))
+    }
+
+    package func drainMailbox() {
+        wake()
+        components.inputRouter.drainMailbox()
+    }
+
+    package func route(_ request: Request, on handle: RequestHandle) {
+        wake()
+        if !request.hasPathPrefix("/kv/"), !request.hasPathPrefix("/peer/"),
+            components.services.transport.origin(of: handle) == nil
+        {
+            holdRequests[handle.slot] = request
+            holdRequests[handle.slot]?.body = []
+        }
+        components.requestRouter.route(request, on: handle)
+    }
+
+    /// Gives up the holds for another replica to continue, and returns those that this node must relay.
+    package func detachHolds() -> [(HoldDescriptor, Request, RequestHandle)] {
+        wake()
+        detachedHolds = detachedHolds.filter { components.services.transport.isWaiting($0) }
+        return components.hostedReplica.holds.detachAll().compactMap { handle, hold in
+            detachedHolds.insert(handle)
+            return holdRequests[handle.slot].map { (hold, $0, handle) }
+        }
+    }
+
+    package var hasHolds: Bool { !components.hostedReplica.holds.isEmpty }
+
+    package func requestClosed(_ handle: RequestHandle) {
+        wake()
+        holdRequests[handle.slot] = nil
+        let inFlight: InFlightRequests = components.services.inFlight
+        let hasResponded: Bool = inFlight.last(on: handle)?.isConcluded == true
+        components.services.responder.notifyClosed(handle)
+        if hasResponded { inFlight.remove(handle) }
+    }
+
+    package func requestDrained(_ handle: RequestHandle) {
+        wake()
+        components.hostedReplica.watches.reportUnsent(on: handle)
+    }
+
+    // MARK: Stopping
+
+    /// Transfers leadership, ends streams and finishes the requests in flight.
+    package func drain(awaitingDownloads: Bool = false) {
+        components.drain.awaitsDownloads = awaitingDownloads
+        guard !environment.isStopping else { return }
+        recordActivity()
+        components.drain.begin()
+        if awaitingDownloads { backups.flush() }
+    }
+
+    package var isDrained: Bool { components.drain.isDrained }
+
+    /// Asks the workers to stop, and disconnects the clients that still wait for a response.
+    package func close() {
+        let transport = components.services.transport
+        for (handle, _) in components.services.inFlight.all {
+            if transport.isWaiting(handle), !detachedHolds.contains(handle) { transport.close(handle) }
+            components.services.inFlight.remove(handle)
+        }
+        invariant(!isClosed, "the replica is already closed")
+        isClosed = true
+        onWake = {}
+        components.services.admission.scheduler.isClosed = true
+        mirror.cancel()
+        account.close()
+        components.operations.exporter.contribute(isClosing: true)
+        workers.requestStop()
+    }
+
+    /// Returns a search for the locks, which may run on another thread.
+    package func makeLockSearch() -> @Sendable () -> ReplicaLocks {
+        let state: Keyspace = core.keyspace
+        let unapplied: [Entry] = core.node.replica.unappliedEntries
+        let hasData: Bool = core.eligibility.bootstrap == nil && core.outOfService == nil
+        return { ReplicaLocks(state: state, unapplied: unapplied, hasData: hasData) }
+    }
+
+    package func hasClosed() -> Bool { workers.haveEnded() }
+
+    /// Waits for the workers after ``close()``.
+    package func join() {
+        invariant(isClosed, "the replica still needs its workers")
+        workers.stop()
+    }
+}
+
+extension Namespace {
+    /// Returns whether the group runs without this replica's vote, according to the catalogue.
+    package func isJoining(_ replica: NodeID) -> Bool { isReady && !voters.contains { $0.id == replica } }
+}

@@ -1,0 +1,61 @@
+package import API
+package import Admission
+import NodeSettings
+package import Primitives
+package import Replication
+package import Store
+package import Transport
+
+/// An immutable copy of what the replicas of namespaces know about the root group.
+package final class RootSnapshot: Sendable {
+    package let level: FormatLevel
+    package let access: Access
+    let memberList: MemberList
+    let freshness: CatalogueFreshness
+    /// Whether the node has started far enough for clients to reach it.
+    let servesClients: Bool
+    /// The number of replicas in the process.
+    let replicaCount: Int
+
+    package init(
+        of core: ReplicaCore, freshness: CatalogueFreshness,
+        servesClients: Bool
+    ) {
+        level = core.keyspace.agreedLevel
+        access = core.keyspace.access
+        memberList = core.memberList
+        replicaCount = core.environment.replicaCount
+        self.freshness = freshness
+        self.servesClients = servesClients
+    }
+}
+
+/// A message from a namespace's replica to the root replica. Each one with an ID gets a ``RootReply``.
+package enum RootRequest: Sendable {
+    /// A command for the group's transport, with the node that it addresses.
+    case peer(PeerCommand, node: NodeID?)
+    case submit(AnyAction)
+    /// The node is unreachable, and may have a new address.
+    case relocate(NodeID)
+    /// Asks for the version of the permissions after a read index.
+    case catchUp(id: UInt64)
+    /// Checks a password against this version of the user's hash.
+    case verifyPassword(id: UInt64, Redacted, user: String, version: UInt64?, address: String)
+}
+
+package enum RootReply: Sendable {
+    case caughtUp(id: UInt64, accessVersion: UInt64, failure: ProblemCode?)
+    case verdict(id: UInt64, PasswordVerdict)
+}
+
+/// A replica's only connection to the root group. Everything that crosses it is `Sendable`.
+package final class RootLink {
+    var snapshot: RootSnapshot
+    /// Queues a request. The root replica handles it later, outside this replica's turn.
+    let send: (RootRequest) -> Void
+
+    package init(snapshot: RootSnapshot, send: @escaping (RootRequest) -> Void) {
+        self.snapshot = snapshot
+        self.send = send
+    }
+}
