@@ -33,6 +33,8 @@ send_from() {
         many 20 "$(url "$1")/messages/n$i?delivery=reliable" -d old
         receive "$i" >/dev/null
     done
+    # An earlier crash would leave gaps for these messages.
+    sleep 1
 }
 is_connected() { get "$(url "$1")/state" | json_holds 'all(.links[]; .datagrams.rungs.perfect.acknowledged > 0)'; }
 restart() { # restart NODE [COMMAND...]: runs the command while the node is down

@@ -111,7 +111,7 @@ import Testing
         for _ in 0..<2 { receiver.deliver(note, on: .stubborn) }
         #expect(try items().map(\.isDuplicate) == [false, true])
         for _ in 0..<200 { receiver.deliver(note, on: .stubborn) }
-        #expect(receiver.inboxes["n1"].messages.count == 100)
+        #expect(receiver.inboxes["n1"].messages.count == 101)
     }
 
     @Test func `only messages for local inboxes are stored`() {

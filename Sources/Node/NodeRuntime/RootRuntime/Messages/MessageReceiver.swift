@@ -11,8 +11,8 @@ import Store
 
 /// Puts incoming messages into the local inboxes, and sends receipts to their senders.
 final class MessageReceiver: EnvironmentAccess, LinkInboxDelegate {
-    /// An inbox with this many messages takes no further copy of one that it has.
-    private static let maxDepthForCopies: Int = 100
+    /// An inbox keeps at most this many repeated copies, so that they cannot fill it.
+    private static let maxCopies: Int = 100
 
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -76,7 +76,7 @@ final class MessageReceiver: EnvironmentAccess, LinkInboxDelegate {
         var message = LinkInbox.Message(item, after: core.keyspace.lastOffset)
         (message.origin, message.isBroadcast) = (origin, content.recipient.isEmpty)
         guard item.isDuplicate else { return inboxes.put(message, into: name, wasAccepted: wasAccepted) }
-        if inboxes[name].messages.count < Self.maxDepthForCopies {
+        if inboxes[name].messages.count(where: \.item.isDuplicate) < Self.maxCopies {
             _ = inboxes.put(message, into: name, wasAccepted: false)
         }
         return true
