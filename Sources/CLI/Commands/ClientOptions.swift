@@ -67,6 +67,14 @@ package final class ClientOptions: ParsableArguments {
         return try client(environment.with(identityFile: identityFile), tokenFile: nil, waiting: waiting)
     }
 
+    /// Sends one request with a new client. Throws unless it succeeds.
+    func send(
+        _ request: ParleyRequest, waiting: Instant.TimeAmount = .zero
+    ) throws(CommandFailure) -> ParleyResponse {
+        var client: ClusterClient<CurlTransport> = try client(waiting: waiting)
+        return try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+    }
+
     /// Puts the resource of a grant into this command's namespace, unless it names one.
     func qualify(_ resource: String) throws(CommandFailure) -> String {
         guard let name = try client().endpoints[0].namespace, name != "default",

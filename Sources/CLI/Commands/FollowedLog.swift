@@ -39,13 +39,13 @@ func readLog(
         let lines: [JSONValue] = body.split(separator: 10).compactMap { try? JSONValue(parsing: Array($0)) }
         if lines.first?["missed"] != nil { (hasMissed, last) = (true, nil) }
         if exchange(&hasMissed, with: false) {
-            show(.object([.init("missed", .bool(true))]), connection, line)
+            printRecord(.object([.init("missed", .bool(true))]), connection, line)
         }
         let before: Int = remaining
         for record in lines {
             position = record.text("position") ?? position
             guard let id = record.text("id") else { continue }
-            show(record, connection, line)
+            printRecord(record, connection, line)
             last = id
             remaining -= 1
         }
@@ -61,7 +61,7 @@ func readLog(
 }
 
 /// Prints one log record.
-func show(_ record: JSONValue, _ connection: ClientOptions, _ line: ((String) -> String) -> String) {
+func printRecord(_ record: JSONValue, _ connection: ClientOptions, _ line: ((String) -> String) -> String) {
     if connection.json { return Terminal.write(record.serialized(pretty: false) + [10]) }
     guard record["missed"] == nil else {
         let text = "(some records were missed: the node has discarded them or has restarted)\n"

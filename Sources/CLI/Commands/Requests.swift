@@ -1,20 +1,11 @@
-// Helpers for commands that send one request and print the response.
+// Helpers that build requests and print responses.
 
-import ArgumentParser
 import CLISupport
 import Glibc
-import JSON
 import ParleyClient
 import Platform
 import Primitives
 import Text
-
-/// The pagination options of a list.
-struct PageOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The maximum number of items. (default: all)", valueName: "number")) var limit:
-        Int?
-    @Option(help: ArgumentHelp("Continue a list from this cursor.", valueName: "cursor")) var cursor: String?
-}
 
 /// Returns the non-nil values as query parameters.
 func queryItems(_ texts: (String, String?)...) -> [(name: String, value: String?)] {
@@ -41,6 +32,14 @@ func readJSONArgument(_ text: String, limit: Int = 16 << 20) throws(CommandFailu
 }
 
 extension ParleyRequest {
+    /// Creates a request for a named item of a collection, or for `rest` below that item.
+    init(
+        _ method: String, _ collection: String, item: String, _ rest: String = "",
+        query: [(name: String, value: String?)] = []
+    ) {
+        self.init(method, Self.path(collection, item, rest), query: query)
+    }
+
     /// The request with the trace in `TRACEPARENT`. W3C Trace Context has a malformed one ignored.
     var traced: ParleyRequest {
         guard let text = Environment.process["TRACEPARENT"],
@@ -59,12 +58,8 @@ extension ParleyRequest {
     }
 }
 
-/// Sends a request and prints the response.
-func sendAndPrint(
-    _ request: ParleyRequest, _ connection: ClientOptions, waiting: Instant.TimeAmount = .zero
-) throws(CommandFailure) {
-    var client = try connection.client(waiting: waiting)
-    let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+/// Prints the response's body, and the node's warning if it has one.
+func printWithWarning(_ response: ParleyResponse) {
     printResponse(response.body)
     printWarning(of: response)
 }
@@ -75,18 +70,4 @@ func printWarning(of response: ParleyResponse) {
 
 package func printWarning(_ text: String) {
     Terminal.write("parley: warning: \(Terminal.printable(text.rawBytes))\n", to: STDERR_FILENO)
-}
-
-/// Sends a request and prints one line, or the response with `--json` or if there is no such line.
-func sendAndSummarize(
-    _ request: ParleyRequest, _ connection: ClientOptions, _ summary: (JSONValue) -> String?
-) throws(CommandFailure) {
-    var client: ClusterClient<CurlTransport> = try connection.client()
-    let response: ParleyResponse = try withClientErrors { () throws(ClientError) in
-        try client.sendChecked(request)
-    }
-    guard !connection.json, let line = (try? response.json()).flatMap(summary) else {
-        return printResponse(response.body)
-    }
-    Terminal.line(line)
 }

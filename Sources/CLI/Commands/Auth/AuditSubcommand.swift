@@ -6,7 +6,7 @@ import ParleyClient
 import Primitives
 
 /// Shows the audit records of all nodes.
-struct AuditSubcommand: ParsableCommand {
+struct AuditSubcommand: ListCommand {
     private static let pollMicroseconds: UInt32 = 500_000
 
     static let configuration = CommandConfiguration(
@@ -20,6 +20,14 @@ struct AuditSubcommand: ParsableCommand {
             The records of all nodes are listed in time order. Each node keeps its newest records in memory, \
             and all of them in the file set by parley serve --audit-log.
             """)
+    static let table: Table = Table(
+        noun: "request",
+        columns: [
+            ("TIME", "time"), ("NODE", "node"), ("USER", "user"), ("FROM", "address"),
+            ("NAMESPACE", "namespace"), ("METHOD", "method"), ("ROUTE", "route"), ("NAME", "name"),
+            ("PREFIX", "parameters.prefix"), ("REVISION", "revision"), ("STATUS", "status"),
+            ("PROBLEM", "problem"), ("UNSURE", "keys_unknown"), ("ITEMS", "items"),
+        ], state: "status", paging: .none)
     @Option(help: ArgumentHelp("Only this user's requests.", valueName: "name")) var user: String?
     @Option(help: ArgumentHelp("Only the requests that changed this key.", valueName: "key")) var key: String?
     @Option(
@@ -34,22 +42,30 @@ struct AuditSubcommand: ParsableCommand {
         if let max, !(1...1_000 ~= max) { throw ValidationError("--max \(max): it must be from 1 to 1000") }
     }
 
-    func run() throws {
+    var maxItems: (count: Int, option: String)? { (max ?? 100, "--max") }
+
+    func request() throws -> ParleyRequest {
         var request: ParleyRequest = ParleyRequest("GET", "/audit", query: queryItems(("user", user)))
         if let key {
             let namespace: String = try connection.client().endpoints.first?.namespace ?? "default"
             request.query += queryItems(("key", key), ("ns", namespace))
         }
-        var page: ParleyRequest = request
-        page.query += queryItems(("max", max.map { "\($0)" }))
-        guard follow else {
-            // The key is read first, so that a concurrent write does not look unrecorded.
-            let state: ParleyResponse? = try user == nil ? key.flatMap(state(of:)) : nil
-            let listing: Listing = try list(
-                page, as: .audit, output, connection, maxItems: (max ?? 100, "--max"), footer: Self.coverage)
-            if key != nil, user == nil, let gap = Self.gap(in: listing, state) { printWarning(gap) }
-            return
-        }
+        request.query += queryItems(("max", max.map { "\($0)" }))
+        return request
+    }
+
+    func run() throws {
+        if follow { return try followRecords() }
+        // The key is read first, so that a concurrent write does not look unrecorded.
+        let state: ParleyResponse? = try user == nil ? key.flatMap(state(of:)) : nil
+        let listing: Listing = try perform()
+        show(listing)
+        if key != nil, user == nil, let gap = Self.gap(in: listing, state) { printWarning(gap) }
+    }
+
+    private func followRecords() throws {
+        var page: ParleyRequest = try request()
+        let filters: [(name: String, value: String?)] = page.query.filter { $0.name != "max" }
         var poller: LongPoller = try LongPoller(connection)
         var missing: [String] = []
         while true {
@@ -60,9 +76,11 @@ struct AuditSubcommand: ParsableCommand {
             }
             for text in json.missingNodes where !missing.contains(text) { printWarning(text) }
             missing = json.missingNodes
-            if json["missed"] != nil { show(.object([.init("missed", .bool(true))]), connection, Self.line) }
-            for record in json.items("items") ?? [] { show(record, connection, Self.line) }
-            page.query = request.query + queryItems(("max", "1000"), ("cursor", cursor))
+            if json["missed"] != nil {
+                printRecord(.object([.init("missed", .bool(true))]), connection, Self.line)
+            }
+            for record in json.items("items") ?? [] { printRecord(record, connection, Self.line) }
+            page.query = filters + queryItems(("max", "1000"), ("cursor", cursor))
             if json["more"] == nil { usleep(Self.pollMicroseconds) }
         }
     }
@@ -95,7 +113,7 @@ struct AuditSubcommand: ParsableCommand {
     }
 
     /// Says how far back the records of every node reach.
-    private static func coverage(of listing: Listing) -> String {
+    func footer(of listing: Listing) -> String {
         let nodes: [JSONValue] = listing["nodes"]?.elements ?? []
         guard let node = nodes.max(by: { $0.text("since") ?? "" < $1.text("since") ?? "" }),
             let since = node.text("since"), let name = node.text("name")

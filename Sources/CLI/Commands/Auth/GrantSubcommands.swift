@@ -84,7 +84,7 @@ private func change(
         var request: ParleyRequest = .json("PUT", path, new.serialized())
         // A cluster that cannot check conditions sends no ETag. A proxy that compresses marks it as weak.
         if let tag { request.headers.append(("If-Match", String(tag.drop { $0 != "\"" }))) }
-        do throws(CommandFailure) { return try sendAndPrint(request, connection) } catch {
+        do throws(CommandFailure) { return printWithWarning(try connection.send(request)) } catch {
             guard error.code == .preconditionFailed, attempt < maxAttempts else { throw error }
         }
         CurrentThread.sleep(for: .milliseconds(Int.random(in: 0...backoffStepMilliseconds * attempt)))

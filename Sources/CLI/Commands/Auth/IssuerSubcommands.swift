@@ -21,17 +21,19 @@ struct IssuerSubcommand: ParsableCommand, ListedResource {
         subcommands: [List.self, ShowListed<Self>.self, Change.self, Remove.self],
         defaultSubcommand: List.self)
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the issuers.")
+        static let table: Table = Table(
+            noun: "issuer",
+            columns: [("ISSUER", "name"), ("URL", "url"), ("AUDIENCE", "audience"), ("CLIENT", "client_id")])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", path), as: .issuers, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", path) }
     }
 
-    struct Change: ParsableCommand {
+    struct Change: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create the issuer, or replace all its settings.")
         @Argument(help: "The issuer's name.") var name: String
@@ -72,7 +74,7 @@ struct IssuerSubcommand: ParsableCommand, ListedResource {
                 secretText(try JSONInput.contents(ofFile: clientSecretFile, limit: maxKeyFileBytes)))
         }
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             var texts: [(name: String, value: String?)] = [
                 ("url", url), ("audience", audience), ("client_id", clientId),
             ]
@@ -87,20 +89,17 @@ struct IssuerSubcommand: ParsableCommand, ListedResource {
                     "scopes": .array(scope.map(JSONValue.string)),
                     "client_secret": try clientSecret(),
                 ])
-            try creation.send(
-                .json("PUT", ParleyRequest.path(path, name), json), name, connection)
+            return .json("PUT", ParleyRequest.path(path, name), json)
         }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove",
             abstract: "Remove an issuer with its bindings, their tokens and the users that they created.")
         @Argument(help: "The issuer's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path(path, name)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", path, item: name) }
     }
 }
 
@@ -122,17 +121,22 @@ struct BindingSubcommand: ParsableCommand, ListedResource {
         subcommands: [List.self, ShowListed<Self>.self, Change.self, Remove.self],
         defaultSubcommand: List.self)
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the bindings.")
+        static let table: Table = Table(
+            noun: "binding",
+            columns: [
+                ("BINDING", "name"), ("ISSUER", "issuer"), ("USER", "user"), ("TTL", "ttl"),
+                ("CLAIMS", "claims"), ("GROUPS", "groups"),
+            ])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", path), as: .bindings, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", path) }
     }
 
-    struct Change: ParsableCommand {
+    struct Change: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create the binding, or replace all its settings.")
         @Argument(help: "The binding's name.") var name: String
@@ -159,7 +163,7 @@ struct BindingSubcommand: ParsableCommand, ListedResource {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             let claims: JSONValue = try object(claim, "--claim NAME=VALUE") {
                 $0.firstIndex(of: "=")
             } value: {
@@ -176,19 +180,16 @@ struct BindingSubcommand: ParsableCommand, ListedResource {
                 ("user_claim", userClaim), ("groups_claim", groupsClaim),
             ]
             let json: [UInt8] = settings(texts, ["claims": claims, "groups": groups])
-            try creation.send(
-                .json("PUT", ParleyRequest.path(path, name), json), name, connection)
+            return .json("PUT", ParleyRequest.path(path, name), json)
         }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove a binding, and the access that it has given.")
         @Argument(help: "The binding's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path(path, name)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", path, item: name) }
     }
 }
 

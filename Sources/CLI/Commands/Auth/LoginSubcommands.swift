@@ -152,11 +152,11 @@ struct AuthSubcommand: ParsableCommand {
             Show.self, Bootstrap.self, Enable.self, Disable.self, Check.self,
         ], defaultSubcommand: Show.self)
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show whether authentication is enabled, and the current user.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try sendAndPrint(ParleyRequest("GET", "/auth/whoami"), connection) }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/auth/whoami") }
     }
 
     struct Bootstrap: ParsableCommand {
@@ -182,44 +182,42 @@ struct AuthSubcommand: ParsableCommand {
         }
     }
 
-    struct Enable: ParsableCommand {
+    struct Enable: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "enable", abstract: "Require authentication.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try setAuthEnabled(true, connection) }
+        func request() -> ParleyRequest { authRequest(isEnabled: true) }
     }
 
-    struct Disable: ParsableCommand {
+    struct Disable: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "disable",
             abstract: "Disable authentication, except for managing users and permissions.",
             discussion: "A node without --allow-insecure then serves only its own machine.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try setAuthEnabled(false, connection) }
+        func request() -> ParleyRequest { authRequest(isEnabled: false) }
     }
 
-    struct Check: ParsableCommand {
+    struct Check: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "check", abstract: "Check whether the current user has a permission.")
         @Argument(help: "read, write, watch, acquire or admin.") var action: String
         @Argument(help: "The resource, such as kv:app/db, locks:deploy* or queues.") var resource: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
+        /// Also selects the namespace that the resource names.
+        func request() -> ParleyRequest {
             var resource: String = resource
             if let slash = resource.prefix(while: { $0 != ":" }).firstIndex(of: "/") {
                 connection.namespace = String(resource[..<slash])
                 resource.removeSubrange(...slash)
             }
-            try sendAndPrint(
-                ParleyRequest("GET", "/auth/check", query: [("action", action), ("resource", resource)]),
-                connection)
+            return ParleyRequest("GET", "/auth/check", query: [("action", action), ("resource", resource)])
         }
     }
 }
 
-private func setAuthEnabled(_ isEnabled: Bool, _ connection: ClientOptions) throws(CommandFailure) {
-    try sendAndPrint(
-        ParleyRequest("PUT", "/auth", query: [("enabled", "\(isEnabled)")], body: []), connection)
+private func authRequest(isEnabled: Bool) -> ParleyRequest {
+    ParleyRequest("PUT", "/auth", query: [("enabled", "\(isEnabled)")], body: [])
 }
 
 /// Writes the response's token to a file that only its owner can read, or prints it.

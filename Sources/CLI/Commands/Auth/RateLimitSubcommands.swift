@@ -20,17 +20,22 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
         subcommands: [List.self, ShowListed<Self>.self, Change.self, Remove.self],
         defaultSubcommand: List.self)
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the limits.")
+        static let table: Table = Table(
+            noun: "limit",
+            columns: [
+                ("USER", "user"), ("REQUESTS/S", "requests_per_s"), ("BYTES/S", "bytes_per_s"),
+                ("CONNECTIONS", "connections"), ("WATCHES", "watches"), ("WAITERS", "waiters"),
+            ])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/auth/limits"), as: .limits, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/auth/limits") }
     }
 
-    struct Change: ParsableCommand {
+    struct Change: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Set a user's limits. Any limit that is omitted becomes unlimited.")
         @Argument(help: "The user, or * for the default limits.") var user: String
@@ -50,7 +55,9 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        var name: String { user }
+
+        func request() throws -> ParleyRequest {
             let limits = [
                 ("requests_per_s", requests), ("bytes_per_s", bytes?.bytes), ("connections", connections),
                 ("watches", watches), ("waiters", waiters),
@@ -62,19 +69,16 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
             let json = jsonObject { json in
                 for (name, limit) in limits { if let limit { json.field(name, limit) } }
             }
-            try creation.send(
-                .json("PUT", ParleyRequest.path("/auth/limits", user), json), user, connection)
+            return .json("PUT", ParleyRequest.path("/auth/limits", user), json)
         }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove a user's limits.")
         @Argument(help: "The user, or *.") var user: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/limits", user)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/auth/limits", item: user) }
     }
 }
 
@@ -94,18 +98,19 @@ struct QuotaSubcommand: ParsableCommand, ListedResource {
         subcommands: [List.self, ShowListed<Self>.self, Change.self, Remove.self],
         defaultSubcommand: List.self)
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the quotas and their usage.")
+        static let table: Table = Table(
+            noun: "quota", columns: [("PREFIX", "prefix"), ("BYTES", "bytes"), ("AT MOST", "max_bytes")])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/auth/quotas"), as: .quotas, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/auth/quotas") }
     }
 
-    struct Change: ParsableCommand {
+    struct Change: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Set the storage quota of a key prefix.")
         @Argument(help: "The key prefix.") var prefix: String
@@ -113,19 +118,18 @@ struct QuotaSubcommand: ParsableCommand, ListedResource {
             ByteSize
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            let path = ParleyRequest.path("/auth/quotas", prefix)
-            try creation.send(
-                ParleyRequest("PUT", path, query: [("max_bytes", "\(bytes.bytes)")]), prefix, connection)
+
+        var name: String { prefix }
+
+        func request() -> ParleyRequest {
+            ParleyRequest("PUT", "/auth/quotas", item: prefix, query: [("max_bytes", "\(bytes.bytes)")])
         }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a quota.")
         @Argument(help: "The key prefix.") var prefix: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/quotas", prefix)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/auth/quotas", item: prefix) }
     }
 }

@@ -23,26 +23,29 @@ struct UserSubcommand: ParsableCommand {
         ],
         defaultSubcommand: List.self)
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the users.")
+        static let table: Table = Table(
+            noun: "user",
+            columns: [
+                ("USER", "name"), ("ROLES", "roles"), ("PASSWORD", "has_password"), ("SINCE", "created_at"),
+                ("SUSPENDED", "suspended_at"),
+            ])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/auth/users"), as: .users, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/auth/users") }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a user.")
         @Argument(help: "The user's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/auth/users", name)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/auth/users", item: name) }
     }
 
-    struct Change: ParsableCommand {
+    struct Change: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create or update a user; omitted settings are unchanged.")
         @Argument(help: "The user's name.") var name: String
@@ -61,7 +64,7 @@ struct UserSubcommand: ParsableCommand {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             guard !name.contains(":") else {
                 throw CommandFailure.usage("a user name has no colon: to set a password, use --password")
             }
@@ -76,19 +79,16 @@ struct UserSubcommand: ParsableCommand {
                     json.field("max_token_ttl", maxTokenLifetime?.span == .zero ? "0s" : "\(limit)ms")
                 }
             }
-            try creation.send(
-                .json("PUT", ParleyRequest.path("/auth/users", name), json), name, connection)
+            return .json("PUT", ParleyRequest.path("/auth/users", name), json)
         }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove a user and revoke its tokens.", aliases: ["delete"])
         @Argument(help: "The user's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/users", name)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/auth/users", item: name) }
     }
 }
 
@@ -107,26 +107,24 @@ struct RoleSubcommand: ParsableCommand {
         subcommands: [List.self, Show.self, Change.self, GrantPermission.self, Remove.self],
         defaultSubcommand: List.self)
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the roles.")
+        static let table: Table = Table(noun: "role", columns: [("ROLE", "name"), ("GRANTS", "grants")])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/auth/roles"), as: .roles, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/auth/roles") }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a role.")
         @Argument(help: "The role's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/auth/roles", name)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/auth/roles", item: name) }
     }
 
-    struct Change: ParsableCommand {
+    struct Change: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create a role, or replace its permissions.")
         @Argument(help: "The role's name.") var name: String
@@ -137,15 +135,14 @@ struct RoleSubcommand: ParsableCommand {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             for text in allow + deny where !text.contains("=") {
                 throw CommandFailure.usage("'\(text)' is not of the form read,write=kv:app/*")
             }
             let grants: [JSONValue] =
                 try allow.map { try grant($0, isDenial: false) } + deny.map { try grant($0, isDenial: true) }
             let json: [UInt8] = JSONValue.object([.init("grants", .array(grants))]).serialized()
-            try creation.send(
-                .json("PUT", ParleyRequest.path("/auth/roles", name), json), name, connection)
+            return .json("PUT", ParleyRequest.path("/auth/roles", name), json)
         }
 
         private func grant(_ text: String, isDenial: Bool) throws -> JSONValue {
@@ -158,14 +155,12 @@ struct RoleSubcommand: ParsableCommand {
         }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove a role that is not in use.", aliases: ["delete"])
         @Argument(help: "The role's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/roles", name)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/auth/roles", item: name) }
     }
 }
 
@@ -185,16 +180,21 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
         ],
         defaultSubcommand: List.self)
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
             abstract: "List your tokens, or all tokens if you may read users. Secrets are never shown.")
+        static let table: Table = Table(
+            noun: "token",
+            columns: [
+                ("TOKEN", "id"), ("USER", "user"), ("NAME", "name"), ("ROLES", "roles"), ("PREFIX", "prefix"),
+                ("ENDS", "expires_at"), ("LAST USED", "last_used_at"),
+            ])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/auth/tokens"), as: .tokens, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/auth/tokens") }
     }
 
     struct Create: ParsableCommand {
@@ -234,11 +234,7 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
                 if let replace { json.field("replaces", replace) }
                 if let ttl { json.field("ttl", "\(ttl.span.milliseconds)ms") }
             }
-            var client: ClusterClient<CurlTransport> = try connection.client()
-            let response: ParleyResponse = try withClientErrors { () throws(ClientError) in
-                try client.sendChecked(.json("POST", "/auth/join-tokens", json))
-            }
-            try saveToken(response, nil, connection)
+            try saveToken(connection.send(.json("POST", "/auth/join-tokens", json)), nil, connection)
         }
 
         func createToken(_ connection: ClientOptions) throws {
@@ -284,12 +280,12 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
         }
     }
 
-    struct Revoke: ParsableCommand {
+    struct Revoke: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "revoke", abstract: "Revoke a token immediately.")
         @Argument(help: "The token's id: 16 hexadecimal digits, as shown by list.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try revokeToken(id, connection) }
+        func request() throws -> ParleyRequest { try revocation(of: id) }
     }
 
     // The old names of `create` and `revoke` are separate subcommands rather than `aliases`, so that tools
@@ -304,16 +300,16 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
         func run() throws { try options.createToken(connection) }
     }
 
-    struct EndAlias: ParsableCommand {
+    struct EndAlias: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "end", abstract: "Alias for 'revoke'.")
         @Argument(help: "The token's id: 16 hexadecimal digits, as shown by list.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try revokeToken(id, connection) }
+        func request() throws -> ParleyRequest { try revocation(of: id) }
     }
 }
 
-/// Revokes a token. An argument that looks like a secret is not sent, because a request's path may be logged.
-private func revokeToken(_ id: String, _ connection: ClientOptions) throws(CommandFailure) {
+/// Rejects an argument that looks like a secret, because a request's path may be logged.
+private func revocation(of id: String) throws(CommandFailure) -> ParleyRequest {
     let hexadecimalRuns = id.split(whereSeparator: { !$0.isHexDigit })
     guard hexadecimalRuns.allSatisfy({ $0.count < 32 }) else {
         throw CommandFailure(
@@ -321,7 +317,7 @@ private func revokeToken(_ id: String, _ connection: ClientOptions) throws(Comma
             "token_not_found: expected a token id (16 hexadecimal digits), not a secret; a token has the "
                 + "form parley-ID-SECRET, and parley token list shows the ids")
     }
-    try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/tokens", id)), connection)
+    return ParleyRequest("DELETE", "/auth/tokens", item: id)
 }
 
 extension JSONWriter {

@@ -16,38 +16,36 @@ struct ClockSubcommand: ParsableCommand {
         subcommands: [Show.self, Now.self, Skew.self, Tick.self, Observe.self, Compare.self],
         defaultSubcommand: Show.self)
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show all clocks of a node.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try sendAndPrint(ParleyRequest("GET", "/clock"), connection) }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/clock") }
     }
 
-    struct Now: ParsableCommand {
+    struct Now: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "now", abstract: "Show a node's time and its uncertainty interval.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", "/clock/now", query: [("uncertainty", nil)]), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/clock/now", query: [("uncertainty", nil)]) }
     }
 
-    struct Skew: ParsableCommand {
+    struct Skew: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "skew", abstract: "Show the clock skew between the nodes.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try sendAndPrint(ParleyRequest("GET", "/clock/skew"), connection) }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/clock/skew") }
     }
 
-    struct Tick: ParsableCommand {
+    struct Tick: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "tick",
             abstract: "Advance the node's logical clocks for a local event, and show the clocks.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try sendAndPrint(ParleyRequest("POST", "/clock/tick"), connection) }
+        func request() -> ParleyRequest { ParleyRequest("POST", "/clock/tick") }
     }
 
-    struct Observe: ParsableCommand {
+    struct Observe: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "observe",
             abstract: "Merge a received message's timestamp into the node's clocks, and show the clocks.")
@@ -55,12 +53,10 @@ struct ClockSubcommand: ParsableCommand {
         var stamp: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(.json("POST", "/clock/observe", stamp.rawBytes), connection)
-        }
+        func request() -> ParleyRequest { .json("POST", "/clock/observe", stamp.rawBytes) }
     }
 
-    struct Compare: ParsableCommand {
+    struct Compare: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "compare",
             abstract: "Show whether one timestamp is before, after, concurrent with or equal to another.")
@@ -70,7 +66,7 @@ struct ClockSubcommand: ParsableCommand {
 
         func validate() throws { for stamp in [one, other] { _ = try stampJSON(stamp) } }
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             for (name, stamp) in [("a", one), ("b", other)] {
@@ -78,7 +74,7 @@ struct ClockSubcommand: ParsableCommand {
                 json.value(try stampJSON(stamp))
             }
             json.endObject()
-            try sendAndPrint(.json("POST", "/clock/compare", json.take()), connection)
+            return .json("POST", "/clock/compare", json.take())
         }
     }
 }

@@ -5,7 +5,7 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct StatusCommand: ParsableCommand {
+struct StatusCommand: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show the state that each node reports.",
@@ -16,10 +16,10 @@ struct StatusCommand: ParsableCommand {
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        let nodes = try withClientErrors { () throws(ClientError) in try client.status() }
-        if connection.json { printResponse(json(nodes)) } else { show(nodes) }
+    func perform() throws -> [NodeStatus] { try withClient { try $0.status() } }
+
+    func show(_ nodes: [NodeStatus]) throws {
+        if connection.json { printResponse(json(nodes)) } else { printTable(nodes) }
         var failures = nodes.filter(\.isForeign).map {
             $0.failure ?? "a node of another bootstrap or restore responds at \($0.endpoint.url)"
         }
@@ -30,7 +30,7 @@ struct StatusCommand: ParsableCommand {
         guard failures.isEmpty else { throw CommandFailure(.failure, failures.joined(separator: "; ")) }
     }
 
-    private func show(_ nodes: [NodeStatus]) {
+    private func printTable(_ nodes: [NodeStatus]) {
         var rows = [
             ["NODE", "URL", "STATE", "TERM", "LEADER", "REVISION", "COMMITTED", "HEALTH", "ANSWERED IN"]
         ]
@@ -97,49 +97,22 @@ struct StatusCommand: ParsableCommand {
     }
 }
 
-/// Prints the members. Only the leader knows their replication progress, so it is queried even if another
-/// node responded first.
-func showMembers(_ connection: ClientOptions) throws {
-    var client = try connection.client()
-    let members = try withClientErrors { () throws(ClientError) in try client.members() }
-    if connection.json { return printResponse(members.body) }
-    let items = client.membersFromLeader(among: members.items) ?? members.items
-    var rows = [
-        [
-            "NODE", "ROLE", "STATE", "URL", "MATCHES", "BEHIND", "ROUND TRIP", "HEALTH", "VERSION",
-            "WANTED",
-        ]
-    ]
-    for member in items {
-        let isAlive = member.text("alive") ?? "alive" == "alive"
-        let roundTrip = isAlive ? member["rtt_ms"]?.double.map { "\(($0 * 100).rounded() / 100) ms" } : nil
-        rows.append([
-            member.text("name") ?? "?", member.text("role") ?? "-",
-            (isAlive ? member.text("state") : member.text("alive")) ?? "-",
-            member.text("url") ?? "-", member.number("match_index").map { "\($0)" } ?? "-",
-            member.number("lag_entries").map { "\($0)" } ?? "-", roundTrip ?? "-",
-            member.text("health") ?? "-", member.text("version") ?? "-", member.text("wanted") ?? "",
-        ])
-    }
-    Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
-}
-
-struct LeaderCommand: ParsableCommand {
+struct LeaderCommand: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "leader", abstract: "Print the leader's name, URL and term.",
         discussion: "Exits with 5 if there is no leader.")
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        let leader = try withClientErrors { () throws(ClientError) in try client.leader() }
+    func perform() throws -> Leader { try withClient { try $0.leader() } }
+
+    func show(_ leader: Leader) {
         if connection.json { return printResponse(leader.body) }
         Terminal.line("\(leader.name)\t\(leader.url)\tterm \(leader.term)")
     }
 }
 
-struct Transfer: ParsableCommand {
+struct Transfer: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "transfer", abstract: "Transfer leadership to another member.",
         discussion:
@@ -152,9 +125,11 @@ struct Transfer: ParsableCommand {
     @Argument(help: ArgumentHelp("The new leader.", valueName: "name")) var to: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        let result = try withClientErrors { () throws(ClientError) in try client.transferLeadership(to: to) }
+    typealias Response = (from: String, to: String, term: UInt64, body: [UInt8])
+
+    func perform() throws -> Response { try withClient { try $0.transferLeadership(to: to) } }
+
+    func show(_ result: Response) {
         if connection.json { return printResponse(result.body) }
         let before = result.to == result.from ? " already" : ", after \(result.from)"
         Terminal.line("\(result.to) leads in term \(result.term)\(before)")

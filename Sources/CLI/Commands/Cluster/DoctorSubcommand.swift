@@ -5,7 +5,7 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct DoctorSubcommand: ParsableCommand {
+struct DoctorSubcommand: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
         abstract: "Diagnose cluster problems and suggest next steps.",
@@ -20,15 +20,13 @@ struct DoctorSubcommand: ParsableCommand {
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        let response = try withClientErrors { () throws(ClientError) in
-            try client.sendChecked(ParleyRequest("GET", "/doctor"))
-        }
+    func request() -> ParleyRequest { ParleyRequest("GET", "/doctor") }
+
+    func show(_ response: ParleyResponse) throws {
         guard let report = Report(parsing: response.body) else {
             throw CommandFailure(.failure, "the response to GET /doctor is malformed")
         }
-        if connection.json { printResponse(response.body) } else { show(report) }
+        if connection.json { printResponse(response.body) } else { printFindings(report) }
         let problems = report.findings.filter { $0.severity < .notice }
         guard let worst = problems.first else { return }
         let codes = problems.count == 1 ? "" : ", and \(problems.count - 1) more"
@@ -36,7 +34,7 @@ struct DoctorSubcommand: ParsableCommand {
             .failure, "the cluster has a problem: \(Terminal.printable(worst.code.rawBytes))\(codes)")
     }
 
-    private func show(_ report: Report) {
+    private func printFindings(_ report: Report) {
         if report.findings.isEmpty { Terminal.line("Nothing is wrong.") }
         for finding in report.findings {
             var details = finding.since.map { ["since \($0)"] } ?? []

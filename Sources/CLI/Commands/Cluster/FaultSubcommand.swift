@@ -22,7 +22,7 @@ struct FaultSubcommand: ParsableCommand {
         subcommands: [LinkFault.self, Partition.self, Pause.self, SlowDisk.self, Show.self, Heal.self],
         defaultSubcommand: Show.self)
 
-    struct LinkFault: ParsableCommand {
+    struct LinkFault: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "link",
             abstract: "Drop, delay, duplicate or block messages from one node to another.")
@@ -58,7 +58,7 @@ struct FaultSubcommand: ParsableCommand {
             }
         }
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             for (name, probability) in [("drop", drop), ("duplicate", duplicate), ("reorder", reorder)] {
@@ -77,12 +77,11 @@ struct FaultSubcommand: ParsableCommand {
             json.endObject()
             let path =
                 "/faults/links/\(percentEncoded(from.rawBytes))/\(percentEncoded(to.rawBytes))"
-            try sendAndPrint(
-                .json("PUT", path, query: durationQueryItems(("ttl", ttl)), json.take()), connection)
+            return .json("PUT", path, query: durationQueryItems(("ttl", ttl)), json.take())
         }
     }
 
-    struct Partition: ParsableCommand {
+    struct Partition: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "partition",
             abstract: "Partition groups of nodes, in both directions or in one.",
@@ -117,7 +116,7 @@ struct FaultSubcommand: ParsableCommand {
             }
         }
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             if oneWay {
@@ -130,9 +129,7 @@ struct FaultSubcommand: ParsableCommand {
                 if let bridge { write(names(bridge), named: "bridge", to: &json) }
             }
             json.endObject()
-            try sendAndPrint(
-                .json("POST", "/faults/partition", query: durationQueryItems(("ttl", ttl)), json.take()),
-                connection)
+            return .json("POST", "/faults/partition", query: durationQueryItems(("ttl", ttl)), json.take())
         }
 
         private func write(_ names: [String], named name: String?, to json: inout JSONWriter) {
@@ -143,21 +140,20 @@ struct FaultSubcommand: ParsableCommand {
         }
     }
 
-    struct Pause: ParsableCommand {
+    struct Pause: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "pause", abstract: "Pause a node.")
         @Argument(help: "The node.") var node: String
         @Option(help: ArgumentHelp("How long to pause the node, up to 60s.", valueName: "time")) var `for`:
             DurationArgument
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             let path = "/faults/nodes/\(percentEncoded(node.rawBytes))/pause"
-            try sendAndPrint(
-                ParleyRequest("POST", path, query: durationQueryItems(("for", `for`))), connection)
+            return ParleyRequest("POST", path, query: durationQueryItems(("for", `for`)))
         }
     }
 
-    struct SlowDisk: ParsableCommand {
+    struct SlowDisk: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "disk", abstract: "Delay a node's disk writes.")
         @Argument(help: "The node.") var node: String
@@ -167,31 +163,36 @@ struct FaultSubcommand: ParsableCommand {
         var ttl: DurationArgument
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             let path = "/faults/nodes/\(percentEncoded(node.rawBytes))/disk"
-            try sendAndPrint(
-                ParleyRequest("POST", path, query: durationQueryItems(("delay", delay), ("ttl", ttl))),
-                connection)
+            return ParleyRequest("POST", path, query: durationQueryItems(("delay", delay), ("ttl", ttl)))
         }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: ListCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the active faults and how often each has taken effect.")
+        static let table: Table = Table(
+            noun: "fault",
+            columns: [
+                ("FAULT", "id"), ("KIND", "kind"), ("FROM", "from"), ("TO", "to"), ("GROUPS", "groups"),
+                ("NODE", "node"), ("HEALS IN", "expires_in_ms"), ("HITS", "hits"),
+            ], state: "kind", paging: .none)
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try list(ParleyRequest("GET", "/faults"), as: .faults, output, connection) }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/faults") }
     }
 
-    struct Heal: ParsableCommand {
+    struct Heal: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "heal", abstract: "Remove one fault, or all of them.")
         @Argument(help: "The fault's id. (default: all)") var id: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             let path = id.map { "/faults/" + percentEncoded($0.rawBytes) } ?? "/faults"
-            try sendAndPrint(ParleyRequest("DELETE", path), connection)
+            return ParleyRequest("DELETE", path)
         }
     }
 }

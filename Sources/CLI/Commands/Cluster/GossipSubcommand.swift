@@ -15,18 +15,23 @@ struct GossipSubcommand: ParsableCommand {
         subcommands: [Show.self, Detector.self],
         defaultSubcommand: Show.self)
 
-    struct Show: ParsableCommand {
+    struct Show: ListCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
             abstract: "Show each member's gossip state, the nodes that suspect it, and counters.")
+        static let table: Table = Table(
+            noun: "node",
+            columns: [
+                ("NODE", "name"), ("STATE", "state"), ("FOR", "since_ms"), ("SUSPECTED BY", "suspected_by"),
+                ("ROUND TRIP", "rtt_ms"),
+            ], items: "members", paging: .none)
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/gossip"), as: .gossipMembers, output, connection)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/gossip") }
     }
 
-    struct Detector: ParsableCommand {
+    struct Detector: ListCommand {
         static let configuration = CommandConfiguration(
             commandName: "detector",
             abstract:
@@ -34,8 +39,15 @@ struct GossipSubcommand: ParsableCommand {
                 Show the failure detector's diagnosis of each member: healthy, paused, broken link or silent.
                 """
         )
+        static let table: Table = Table(
+            noun: "node",
+            columns: [
+                ("NODE", "name"), ("DIAGNOSIS", "diagnosis"), ("REACHED", "reach"), ("VERDICT", "verdict"),
+                ("HEARD", "heard_ms"), ("MISSED", "missed"),
+            ], state: "diagnosis", items: "members", paging: .none)
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try list(ParleyRequest("GET", "/detector"), as: .diagnoses, output, connection) }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/detector") }
     }
 }

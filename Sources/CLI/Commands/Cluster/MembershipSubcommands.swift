@@ -5,7 +5,7 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct Members: ParsableCommand, ListedResource {
+struct Members: ClientCommand, ListedResource {
     static let lookup: ResourceLookup = .listed("/members", field: "name")
     static let configuration = CommandConfiguration(
         commandName: "members", abstract: "Show or change the cluster's membership.",
@@ -30,9 +30,41 @@ struct Members: ParsableCommand, ListedResource {
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try showMembers(connection) }
+    /// Only the leader knows the members' replication progress, so it is queried for the table even if
+    /// another node responded first.
+    func perform() throws -> (body: [UInt8], items: [JSONValue]) {
+        try withClient { client in
+            let members = try client.members()
+            let fromLeader: [JSONValue]? =
+                connection.json ? nil : client.membersFromLeader(among: members.items)
+            return (members.body, fromLeader ?? members.items)
+        }
+    }
 
-    struct Add: ParsableCommand {
+    func show(_ members: (body: [UInt8], items: [JSONValue])) {
+        if connection.json { return printResponse(members.body) }
+        var rows = [
+            [
+                "NODE", "ROLE", "STATE", "URL", "MATCHES", "BEHIND", "ROUND TRIP", "HEALTH", "VERSION",
+                "WANTED",
+            ]
+        ]
+        for member in members.items {
+            let isAlive = member.text("alive") ?? "alive" == "alive"
+            let roundTrip =
+                isAlive ? member["rtt_ms"]?.double.map { "\(($0 * 100).rounded() / 100) ms" } : nil
+            rows.append([
+                member.text("name") ?? "?", member.text("role") ?? "-",
+                (isAlive ? member.text("state") : member.text("alive")) ?? "-",
+                member.text("url") ?? "-", member.number("match_index").map { "\($0)" } ?? "-",
+                member.number("lag_entries").map { "\($0)" } ?? "-", roundTrip ?? "-",
+                member.text("health") ?? "-", member.text("version") ?? "-", member.text("wanted") ?? "",
+            ])
+        }
+        Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
+    }
+
+    struct Add: MemberChangeCommand {
         static let configuration = CommandConfiguration(
             commandName: "add",
             abstract: "Add a member manually; parley serve --join does this automatically.")
@@ -43,7 +75,7 @@ struct Members: ParsableCommand, ListedResource {
         var replace: String?
         @OptionGroup var options: MemberChangeOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             json.field("name", name)
@@ -51,11 +83,13 @@ struct Members: ParsableCommand, ListedResource {
             json.field("role", learner ? "learner" : "voter")
             if let replace { json.field("replaces", replace) }
             json.endObject()
-            try options.send(ParleyRequest("POST", "/members", body: json.take()), acceptsPending: true)
+            return .json("POST", "/members", json.take())
         }
+
+        func show(_ response: ParleyResponse) throws { try report(response, acceptsPending: true) }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: MemberChangeCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove",
             abstract:
@@ -63,51 +97,49 @@ struct Members: ParsableCommand, ListedResource {
         @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/members", item: name) }
+
         func run() throws {
             try DrainMember.beforeRemoval(of: name, options)
-            try options.send(ParleyRequest("DELETE", ParleyRequest.path("/members", name)))
+            try show(perform())
         }
     }
 
-    struct Promote: ParsableCommand {
+    struct Promote: MemberChangeCommand {
         static let configuration = CommandConfiguration(
             commandName: "promote", abstract: "Promote a learner to voter.")
         @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
-        func run() throws {
-            try options.send(ParleyRequest("POST", ParleyRequest.path("/members", name, "/promote")))
-        }
+        func request() -> ParleyRequest { ParleyRequest("POST", "/members", item: name, "/promote") }
     }
 
-    struct Demote: ParsableCommand {
+    struct Demote: MemberChangeCommand {
         static let configuration = CommandConfiguration(
             commandName: "demote", abstract: "Demote a voter to learner.")
         @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
-        func run() throws {
-            try options.send(ParleyRequest("POST", ParleyRequest.path("/members", name, "/demote")))
-        }
+        func request() -> ParleyRequest { ParleyRequest("POST", "/members", item: name, "/demote") }
     }
 
-    struct Move: ParsableCommand {
+    struct Move: MemberChangeCommand {
         static let configuration = CommandConfiguration(
             commandName: "move", abstract: "Change a member's peer URL.")
         @Argument(help: "The member's name.") var name: String
         @Argument(help: "The new URL.") var url: String
         @OptionGroup var options: MemberChangeOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             json.field("peer_url", url)
             json.endObject()
-            try options.send(ParleyRequest("PATCH", ParleyRequest.path("/members", name), body: json.take()))
+            return .json("PATCH", ParleyRequest.path("/members", name), json.take())
         }
     }
 
-    struct SetMembers: ParsableCommand {
+    struct SetMembers: MemberChangeCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Set the list of members, removing all others.")
         @Argument(help: "The names of the members to keep.") var names: [String]
@@ -117,7 +149,7 @@ struct Members: ParsableCommand, ListedResource {
         ) var dryRun = false
         @OptionGroup var options: MemberChangeOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             json.name("members")
@@ -130,7 +162,11 @@ struct Members: ParsableCommand, ListedResource {
             json.endArray()
             json.endObject()
             let query: [(name: String, value: String?)] = dryRun ? [("dry_run", nil)] : []
-            try options.send(ParleyRequest("PUT", "/members", query: query, body: json.take()))
+            return .json("PUT", "/members", query: query, json.take())
+        }
+
+        func show(_ response: ParleyResponse) throws {
+            if dryRun { printWithWarning(response) } else { try report(response, acceptsPending: false) }
         }
     }
 }
@@ -144,18 +180,28 @@ struct MemberChangeOptions: ParsableArguments {
             valueName: "time"))
     var wait: DurationArgument?
     @OptionGroup(title: "Connection") var connection: ClientOptions
+}
 
-    /// Sends a membership change and prints the response. Throws unless the change is committed, or is still
-    /// pending and `acceptsPending` is true.
-    func send(_ request: ParleyRequest, acceptsPending: Bool = false) throws {
-        var request = request
-        if request.body != nil { request.headers.append(("Content-Type", "application/json")) }
-        if let wait { request.query.append(("wait", "\(wait.span.milliseconds)ms")) }
-        var client = try connection.client(waiting: wait?.span ?? .zero)
-        let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
-        printResponse(response.body)
-        printWarning(of: response)
-        guard !request.query.contains(where: { $0.name == "dry_run" }) else { return }
+/// A command that changes the membership.
+protocol MemberChangeCommand: RequestCommand {
+    var options: MemberChangeOptions { get }
+}
+
+extension MemberChangeCommand {
+    var connection: ClientOptions { options.connection }
+    var waiting: Instant.TimeAmount { options.wait?.span ?? .zero }
+
+    func perform() throws -> ParleyResponse {
+        var request: ParleyRequest = try request()
+        request.query += durationQueryItems(("wait", options.wait))
+        return try connection.send(request, waiting: waiting)
+    }
+
+    func show(_ response: ParleyResponse) throws { try report(response, acceptsPending: false) }
+
+    /// Prints the response. Throws unless the change is committed, or is pending and that is accepted.
+    func report(_ response: ParleyResponse, acceptsPending: Bool) throws {
+        printWithWarning(response)
         let json = try withClientErrors { () throws(ClientError) in try response.json() }
         let detail = json.text("detail") ?? ""
         switch json.text("status") {
@@ -166,7 +212,7 @@ struct MemberChangeOptions: ParsableArguments {
                 the change is pending: \(detail). The cluster continues to apply it; 'parley members' shows \
                 the remaining steps
                 """
-            let isExpected = wait.map { $0.span == .zero } ?? acceptsPending
+            let isExpected = options.wait.map { $0.span == .zero } ?? acceptsPending
             guard isExpected else { throw CommandFailure(.unavailable, line) }
             Terminal.write("parley: \(line)\n", to: STDERR_FILENO)
         case let status: throw CommandFailure(.failure, "the change is \(status ?? "unknown"): \(detail)")

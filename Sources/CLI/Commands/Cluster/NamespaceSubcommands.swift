@@ -59,29 +59,34 @@ package enum NamespaceSubcommands {
         ParleyRequest("GET", path, query: [("health", nil)])
     }
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the namespaces with their health and nodes.")
+        static let table: Table = Table(
+            noun: "namespace",
+            columns: [
+                ("NAME", "name"), ("STATE", "state"), ("SHARDS", "shards"), ("REPLICAS", "replicas"),
+                ("NODES", "nodes"), ("JOINING", "joining"), ("LEAVING", "leaving"),
+                ("AVAILABILITY", "availability"), ("LEADER", "leader"), ("BYTES", "size_bytes"),
+                ("REQUESTS/S", "requests_per_second"),
+            ], children: "groups")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(withHealth("/ns"), as: .namespaces, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { withHealth("/ns") }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
             abstract: "Show each shard's availability, leader, size, request rate and nodes.")
         @Argument(help: "The namespace.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(withHealth(ParleyRequest.path("/ns", name)), connection)
-        }
+        func request() -> ParleyRequest { withHealth(ParleyRequest.path("/ns", name)) }
     }
 
-    struct Create: ParsableCommand {
+    struct Create: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "create", abstract: "Create a namespace, by default with three replicas.")
         @Argument(help: "The name: lowercase letters, digits, - and _.") var name: String
@@ -96,7 +101,7 @@ package enum NamespaceSubcommands {
                 valueName: "number"))
         var depth: Int?
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
+        func request() -> ParleyRequest {
             let body = jsonObject { json in
                 settings.write(to: &json)
                 if let shards { json.field("shards", shards) }
@@ -104,17 +109,17 @@ package enum NamespaceSubcommands {
             }
             var request = ParleyRequest.json("PUT", ParleyRequest.path("/ns", name), body)
             request.isIdempotent = true
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 
-    struct Change: ParsableCommand {
+    struct Change: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Change a namespace's replicas, nodes, size limit or leader zone.")
         @Argument(help: "The namespace.") var name: String
         @OptionGroup var settings: Settings
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
+        func request() throws -> ParleyRequest {
             let isZoneOnly: Bool =
                 settings.replicas == nil && settings.nodes == nil && settings.maxBytes == nil
             guard !isZoneOnly || settings.leaderZone != nil else {
@@ -122,7 +127,7 @@ package enum NamespaceSubcommands {
             }
             let path: String =
                 isZoneOnly && name == "default" ? "/placement" : ParleyRequest.path("/ns", name)
-            try sendAndPrint(.json("PATCH", path, jsonObject(settings.write)), connection)
+            return .json("PATCH", path, jsonObject(settings.write))
         }
     }
 
@@ -145,13 +150,13 @@ package enum NamespaceSubcommands {
         }
     }
 
-    struct Delete: ParsableCommand {
+    struct Delete: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a namespace and all of its data.")
         @Argument(help: "The namespace.") var name: String
         @Option(help: ArgumentHelp("The namespace's name again.", valueName: "name")) var confirm: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
+        func request() throws -> ParleyRequest {
             guard confirm == name else {
                 throw CommandFailure.usage(
                     """
@@ -160,9 +165,7 @@ package enum NamespaceSubcommands {
                     """
                 )
             }
-            try sendAndPrint(
-                ParleyRequest("DELETE", ParleyRequest.path("/ns", name), query: [("confirm", name)]),
-                connection)
+            return ParleyRequest("DELETE", "/ns", item: name, query: [("confirm", name)])
         }
     }
 }

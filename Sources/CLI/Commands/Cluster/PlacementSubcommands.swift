@@ -18,16 +18,14 @@ struct PlacementSubcommand: ParsableCommand {
             """,
         subcommands: [Show.self, Change.self], defaultSubcommand: Show.self)
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show the settings, the nodes and the moves.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", "/placement", query: [("pretty", nil)]), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/placement", query: [("pretty", nil)]) }
     }
 
-    struct Change: ParsableCommand {
+    struct Change: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "set", abstract: "Change the settings.")
         @Option(
             help: ArgumentHelp(
@@ -43,7 +41,7 @@ struct PlacementSubcommand: ParsableCommand {
         @Flag(help: "Allow automatic moves again.") var resume = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             guard !pause || !resume, pause || resume || repairAfter != nil || removeAfter != nil else {
                 throw CommandFailure.usage(
                     "specify --repair-after, --remove-after, or one of --pause and --resume")
@@ -55,7 +53,7 @@ struct PlacementSubcommand: ParsableCommand {
             }
             var request = ParleyRequest.json("PATCH", "/placement", body)
             request.isIdempotent = true
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 }

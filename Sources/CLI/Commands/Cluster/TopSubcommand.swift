@@ -3,7 +3,7 @@ import CLISupport
 import ParleyClient
 import Primitives
 
-struct TopSubcommand: ParsableCommand {
+struct TopSubcommand: ListCommand {
     enum Grouping: String, CaseIterable, ExpressibleByArgument { case source, namespace, prefix }
 
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -13,14 +13,14 @@ struct TopSubcommand: ParsableCommand {
             of the cluster see all clients, and other users see only themselves. All namespaces are shown, \
             whatever --ns says.
             """)
+    static let table: Table = Table(noun: "row", columns: [], paging: .none)
 
     @Option(help: "What a row stands for. A source is a user or an address.") var by: Grouping = .source
     @Option(help: "The maximum number of rows.") var limit: Int = 20
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        guard limit > 0 else { throw CommandFailure.usage("--limit must be at least 1") }
+    var columns: [(title: String, path: String)] {
         var columns: [(title: String, path: String)] = [("NAMESPACE", "namespace")]
         if by == .source { columns += [("USER", "user"), ("ADDRESS", "address")] }
         columns.append(("CPU%", "cpu_percent"))
@@ -31,10 +31,12 @@ struct TopSubcommand: ParsableCommand {
             ]
         }
         columns.append(("PREFIX", "prefix"))
-        var request: ParleyRequest = ParleyRequest("GET", "/top")
-        request.query = queryItems(("by", by.rawValue), ("limit", String(limit)))
-        try list(
-            request, as: Table(noun: "row", columns: columns, paging: .none), output, connection,
-            maxItems: (limit, "--limit"))
+        return columns
+    }
+    var maxItems: (count: Int, option: String)? { (limit, "--limit") }
+
+    func request() throws -> ParleyRequest {
+        guard limit > 0 else { throw CommandFailure.usage("--limit must be at least 1") }
+        return ParleyRequest("GET", "/top", query: queryItems(("by", by.rawValue), ("limit", String(limit))))
     }
 }

@@ -5,7 +5,7 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct SpecSubcommand: ParsableCommand {
+struct SpecSubcommand: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "spec",
         abstract: "Show the states, transitions and messages of the distributed algorithms that Parley uses.",
@@ -19,15 +19,14 @@ struct SpecSubcommand: ParsableCommand {
     @Argument(help: "Show only this algorithm, such as raft.") var algorithm: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        let path = algorithm.map { "/spec/\(percentEncoded($0.rawBytes))" } ?? "/spec"
-        if connection.json { return try sendAndPrint(ParleyRequest("GET", path), connection) }
-        var client = try connection.client()
-        let body = try withClientErrors { () throws(ClientError) in
-            try client.sendChecked(ParleyRequest("GET", path)).body
-        }
-        guard let response = try? JSONValue(parsing: body) else { return Terminal.write(body) }
-        let texts = (response["items"]?.elements ?? [response]).map(Self.text)
+    func request() -> ParleyRequest {
+        ParleyRequest("GET", algorithm.map { "/spec/\(percentEncoded($0.rawBytes))" } ?? "/spec")
+    }
+
+    func show(_ response: ParleyResponse) {
+        if connection.json { return printWithWarning(response) }
+        guard let json = try? JSONValue(parsing: response.body) else { return Terminal.write(response.body) }
+        let texts = (json["items"]?.elements ?? [json]).map(Self.text)
         Terminal.write(texts.joined(separator: "\n"), to: STDOUT_FILENO)
     }
 

@@ -5,7 +5,7 @@ import ParleyClient
 import Primitives
 
 /// Compares the replicas' states.
-struct VerifySubcommand: ParsableCommand {
+struct VerifySubcommand: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
         abstract: "Check that all members hold the same state.",
@@ -20,13 +20,13 @@ struct VerifySubcommand: ParsableCommand {
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        // Hashing a large state takes a while. Unless `--timeout` is given, wait long enough for the node's
-        // own time limit to apply.
-        var client = try connection.client(waiting: connection.timeout == nil ? .seconds(60) : .zero)
-        let response = try withClientErrors { () throws(ClientError) in
-            try client.sendChecked(ParleyRequest("GET", "/verify"))
-        }
+    /// Hashing a large state takes a while. Unless `--timeout` is given, wait long enough for the node's own
+    /// time limit to apply.
+    var waiting: Instant.TimeAmount { connection.timeout == nil ? .seconds(60) : .zero }
+
+    func request() -> ParleyRequest { ParleyRequest("GET", "/verify") }
+
+    func show(_ response: ParleyResponse) throws {
         guard let body = try? JSONValue(parsing: response.body), let result = body["result"]?.string,
             let detail = body["detail"]?.string, let members = body["members"]?.elements
         else { throw CommandFailure(.failure, "the response to GET /verify is malformed") }

@@ -17,7 +17,7 @@ struct BarrierSubcommand: ParsableCommand {
             Arrive.self, Leave.self, Show.self, Configure.self, Reset.self, Remove.self,
         ])
 
-    struct Arrive: ParsableCommand {
+    struct Arrive: BarrierWaitCommand {
         static let configuration = CommandConfiguration(
             commandName: "arrive", abstract: "Arrive at a barrier, and wait until all parties have arrived.")
         @Argument(help: "The barrier.") var barrier: String
@@ -31,19 +31,17 @@ struct BarrierSubcommand: ParsableCommand {
         var lease: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             // Only a wait that ends withdraws the arrival, which must not outlive a failed command.
             let milliseconds: Int64 = max(wait?.span.milliseconds ?? 0, lease == nil ? 1 : 0)
             var query: [(String, String)] = [("member", member), ("wait", "\(milliseconds)ms")]
             if let parties { query.append(("parties", "\(parties)")) }
             if let lease { query.append(("lease", lease)) }
-            try waitAtBarrier(
-                ParleyRequest("POST", ParleyRequest.path("/barriers", barrier, "/arrive"), query: query),
-                wait, connection)
+            return ParleyRequest("POST", "/barriers", item: barrier, "/arrive", query: query)
         }
     }
 
-    struct Leave: ParsableCommand {
+    struct Leave: BarrierWaitCommand {
         static let configuration = CommandConfiguration(
             commandName: "leave", abstract: "Leave a barrier, and wait until all parties have left.")
         @Argument(help: "The barrier.") var barrier: String
@@ -51,31 +49,31 @@ struct BarrierSubcommand: ParsableCommand {
         @Option(help: ArgumentHelp("How long to wait.", valueName: "time")) var wait: DurationArgument?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             let query = [("member", member)] + durationQueryItems(("wait", wait))
-            try waitAtBarrier(
-                ParleyRequest("POST", ParleyRequest.path("/barriers", barrier, "/leave"), query: query), wait,
-                connection)
+            return ParleyRequest("POST", "/barriers", item: barrier, "/leave", query: query)
         }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: ShowOrListCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show a barrier, or all of them.")
+        static let table: Table = Table(
+            noun: "barrier",
+            columns: [
+                ("BARRIER", "name"), ("PARTIES", "parties"), ("ARRIVED", "arrived"),
+                ("GENERATION", "generation"), ("BROKEN", "broken"),
+            ])
         @Argument(help: "The barrier.") var barrier: String?
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            if let barrier {
-                return try sendAndPrint(
-                    ParleyRequest("GET", ParleyRequest.path("/barriers", barrier)), connection)
-            }
-            try list(ParleyRequest("GET", "/barriers"), as: .barriers, output, connection)
-        }
+        var itemRequest: ParleyRequest? { barrier.map { ParleyRequest("GET", "/barriers", item: $0) } }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/barriers") }
     }
 
-    struct Configure: ParsableCommand {
+    struct Configure: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create or configure a barrier.")
         @Argument(help: "The barrier.") var barrier: String
@@ -86,46 +84,47 @@ struct BarrierSubcommand: ParsableCommand {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        var name: String { barrier }
+
+        func request() -> ParleyRequest {
             var query = [("parties", "\(parties)")] + durationQueryItems(("ttl", ttl))
             if once { query.append(("generations", "once")) }
-            try creation.send(
-                ParleyRequest("PUT", ParleyRequest.path("/barriers", barrier), query: query), barrier,
-                connection)
+            return ParleyRequest("PUT", "/barriers", item: barrier, query: query)
         }
     }
 
-    struct Reset: ParsableCommand {
+    struct Reset: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "reset",
             abstract: "Reset a barrier for a new round; parties that are waiting get a broken-barrier error.")
         @Argument(help: "The barrier.") var barrier: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(
-                ParleyRequest("POST", ParleyRequest.path("/barriers", barrier, "/reset")), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("POST", "/barriers", item: barrier, "/reset") }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a barrier.")
         @Argument(help: "The barrier.") var barrier: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/barriers", barrier)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/barriers", item: barrier) }
     }
 }
 
-/// Sends a blocking barrier request and prints the response. Fails if the wait times out.
-private func waitAtBarrier(_ request: ParleyRequest, _ wait: DurationArgument?, _ connection: ClientOptions)
-    throws(CommandFailure)
-{
-    var client = try connection.client(waiting: wait?.span ?? .zero)
-    let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
-    printResponse(response.body)
-    if response.status == 202 { throw CommandFailure(.failure, "timed out waiting for the other parties") }
+/// A command that blocks at a barrier, and fails if the wait times out.
+protocol BarrierWaitCommand: RequestCommand {
+    var wait: DurationArgument? { get }
+}
+
+extension BarrierWaitCommand {
+    var waiting: Instant.TimeAmount { wait?.span ?? .zero }
+
+    func show(_ response: ParleyResponse) throws {
+        printResponse(response.body)
+        if response.status == 202 {
+            throw CommandFailure(.failure, "timed out waiting for the other parties")
+        }
+    }
 }

@@ -23,7 +23,7 @@ struct GroupCommands: ParsableCommand {
         ])
 }
 
-struct GroupCreate: ParsableCommand {
+struct GroupCreate: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Create a group, or update the given settings.")
 
@@ -42,35 +42,37 @@ struct GroupCreate: ParsableCommand {
     var revocation: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
+    func request() -> ParleyRequest {
         let query = queryItems(
             ("partitions", partitions.map { "\($0)" }), ("strategy", strategy), ("revocation", revocation))
-        try sendAndPrint(ParleyRequest("PUT", ParleyRequest.path("/groups", name), query: query), connection)
+        return ParleyRequest("PUT", "/groups", item: name, query: query)
     }
 }
 
-struct GroupList: ParsableCommand {
+struct GroupList: PagedListCommand {
     static let configuration = CommandConfiguration(commandName: "list", abstract: "List the groups.")
+    static let table: Table = Table(
+        noun: "group",
+        columns: [
+            ("GROUP", "name"), ("PARTITIONS", "partitions"), ("STRATEGY", "strategy"),
+            ("GENERATION", "generation"), ("SETTLED", "settled"), ("MOVING", "moving"),
+        ], state: "settled", booleanLabels: ("settled", "moving"))
 
     @OptionGroup var page: PageOptions
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try list(ParleyRequest("GET", "/groups"), as: .groups, output, connection, page: page)
-    }
+    func request() -> ParleyRequest { ParleyRequest("GET", "/groups") }
 }
 
-struct GroupShow: ParsableCommand {
+struct GroupShow: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Show a group's members and partition owners.")
 
     @Argument(help: "The group's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/groups", name)), connection)
-    }
+    func request() -> ParleyRequest { ParleyRequest("GET", "/groups", item: name) }
 }
 
 /// The arguments that identify a group member.
@@ -136,13 +138,13 @@ struct GroupJoin: ParsableCommand {
             let key: String = "join-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
             request.headers.append(("Idempotency-Key", key))
         }
-        guard hold else { return try sendAndPrint(request, connection) }
+        guard hold else { return printWithWarning(try connection.send(request)) }
         try GroupMembership.run(
             request, path: ParleyRequest.path("/groups", member.name), worker: member.worker, connection)
     }
 }
 
-struct GroupAssignmentSubcommand: ParsableCommand {
+struct GroupAssignmentSubcommand: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "assignment", abstract: "Show a member's assigned partitions.")
 
@@ -150,10 +152,10 @@ struct GroupAssignmentSubcommand: ParsableCommand {
     @OptionGroup var process: MemberLeaseOption
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try sendAndPrint(member.request("GET", "/assignment", process.query), connection) }
+    func request() -> ParleyRequest { member.request("GET", "/assignment", process.query) }
 }
 
-struct GroupSync: ParsableCommand {
+struct GroupSync: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "sync", abstract: "Acknowledge an assignment, after stopping work on revoked partitions."
     )
@@ -163,13 +165,13 @@ struct GroupSync: ParsableCommand {
     @OptionGroup var process: MemberLeaseOption
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
+    func request() -> ParleyRequest {
         let query: [(name: String, value: String?)] = [("generation", "\(generation)")] + process.query
-        try sendAndPrint(member.request("POST", "/sync", query), connection)
+        return member.request("POST", "/sync", query)
     }
 }
 
-struct GroupLeave: ParsableCommand {
+struct GroupLeave: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "leave", abstract: "Leave a group, after all work has stopped.")
 
@@ -177,17 +179,15 @@ struct GroupLeave: ParsableCommand {
     @Option(help: ArgumentHelp("The lease from the first join.", valueName: "id")) var lease: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try sendAndPrint(member.request("POST", "/leave", [("lease", lease)]), connection) }
+    func request() -> ParleyRequest { member.request("POST", "/leave", [("lease", lease)]) }
 }
 
-struct GroupDelete: ParsableCommand {
+struct GroupDelete: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete a group and evict its members.")
 
     @Argument(help: "The group's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/groups", name)), connection)
-    }
+    func request() -> ParleyRequest { ParleyRequest("DELETE", "/groups", item: name) }
 }

@@ -58,22 +58,22 @@ struct LeaseGrantOptions: ParsableArguments {
     }
 }
 
-struct LeaseGrant: ParsableCommand {
+struct LeaseGrant: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "grant", abstract: "Grant a new lease and print its id.")
 
     @OptionGroup var options: LeaseGrantOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        let lease = try withClientErrors { () throws(ClientError) in try client.grant(options.leaseOptions) }
+    func perform() throws -> LeaseInfo { try withClient { try $0.grant(options.leaseOptions) } }
+
+    func show(_ lease: LeaseInfo) {
         if connection.json { return printResponse(lease.body) }
         Terminal.line(Terminal.printable(lease.id.rawBytes))
     }
 }
 
-struct LeaseRenew: ParsableCommand {
+struct LeaseRenew: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "renew", abstract: "Renew a lease.")
 
@@ -81,72 +81,75 @@ struct LeaseRenew: ParsableCommand {
     @Option(help: ArgumentHelp("A new time to live.", valueName: "time")) var ttl: DurationArgument?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        let lease = try withClientErrors { () throws(ClientError) in
-            try client.renew(lease: id, timeToLive: ttl?.span)
-        }
+    func perform() throws -> LeaseInfo { try withClient { try $0.renew(lease: id, timeToLive: ttl?.span) } }
+
+    func show(_ lease: LeaseInfo) {
         if connection.json { return printResponse(lease.body) }
         Terminal.line("renewed for \(DurationArgument(lease.timeToLive).defaultValueDescription)")
     }
 }
 
-struct LeaseRevoke: ParsableCommand {
+struct LeaseRevoke: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke", abstract: "Revoke a lease and delete its keys.")
 
     @Argument(help: "The lease.") var id: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        let revoked = try withClientErrors { () throws(ClientError) in try client.revoke(lease: id) }
+    func perform() throws -> (keys: UInt64, body: [UInt8]) { try withClient { try $0.revoke(lease: id) } }
+
+    func show(_ revoked: (keys: UInt64, body: [UInt8])) {
         if connection.json { return printResponse(revoked.body) }
         Terminal.line("ended with \(revoked.keys) \(revoked.keys == 1 ? "key" : "keys")")
     }
 }
 
-struct LeaseList: ParsableCommand {
+struct LeaseList: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List leases by their ids.",
         discussion: "With --json, one JSON object for each page.")
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        var cursor: String?
-        var rows = [["LEASE", "TTL", "LEFT", "NAME"]]
-        repeat {
-            let page = try withClientErrors { () throws(ClientError) in
-                try client.leases(limit: 1_000, cursor: cursor)
-            }
-            cursor = page.next
-            if connection.json { printResponse(page.body) }
-            for lease in page.leases {
-                rows.append([
-                    Terminal.printable(lease.id.rawBytes), text(lease.timeToLive),
-                    lease.remaining.map(text) ?? "-",
-                    Terminal.printable(Array((lease.json.text("name") ?? "").utf8)),
-                ])
-            }
-        } while cursor != nil
-        if !connection.json { Terminal.write(Terminal.table(rows), to: STDOUT_FILENO) }
+    /// With `--json`, prints each page as it arrives, and keeps no rows.
+    func perform() throws -> [[String]] {
+        try withClient { client in
+            var cursor: String?
+            var rows: [[String]] = []
+            repeat {
+                let page = try client.leases(limit: 1_000, cursor: cursor)
+                cursor = page.next
+                if connection.json { printResponse(page.body) } else { rows += page.leases.map(row) }
+            } while cursor != nil
+            return rows
+        }
+    }
+
+    func show(_ rows: [[String]]) {
+        guard !connection.json else { return }
+        Terminal.write(Terminal.table([["LEASE", "TTL", "LEFT", "NAME"]] + rows), to: STDOUT_FILENO)
+    }
+
+    private func row(_ lease: LeaseInfo) -> [String] {
+        [
+            Terminal.printable(lease.id.rawBytes), text(lease.timeToLive), lease.remaining.map(text) ?? "-",
+            Terminal.printable(Array((lease.json.text("name") ?? "").utf8)),
+        ]
     }
 
     private func text(_ span: Instant.TimeAmount) -> String { DurationArgument(span).defaultValueDescription }
 }
 
-struct LeaseShow: ParsableCommand {
+struct LeaseShow: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Show a lease and its keys.")
 
     @Argument(help: "The lease.") var id: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        var client = try connection.client()
-        let lease = try withClientErrors { () throws(ClientError) in try client.lease(id) }
+    func perform() throws -> LeaseInfo { try withClient { try $0.lease(id) } }
+
+    func show(_ lease: LeaseInfo) {
         if lease.json["more"] != nil { printWarning("the lease has more keys than a node lists") }
         if connection.json { return printResponse(lease.body) }
         var rows = [["lease", Terminal.printable(lease.id.rawBytes)]]

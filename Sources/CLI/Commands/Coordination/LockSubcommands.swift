@@ -41,7 +41,12 @@ struct LockSubcommand: LockKindSubcommand {
         ], defaultSubcommand: Run.self)
     static let kind = LockKind.lock
     static let noun = "lock"
-    static let table = Table.locks
+    static let table: Table = Table(
+        noun: "lock",
+        columns: [
+            ("LOCK", "name"), ("HELD", "held"), ("OWNER", "holder.owner"), ("USER", "holder.user"),
+            ("LEFT", "holder.remaining_ms"), ("HOLDERS", "holder_count"), ("WAITING", "queue_length"),
+        ], state: "held", booleanLabels: ("held", "free"))
 
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
@@ -89,18 +94,16 @@ struct LockSubcommand: LockKindSubcommand {
         }
     }
 
-    struct Check: ParsableCommand {
+    struct Check: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "check",
             abstract: "Check a fencing token: exit with 4 unless it belongs to a current holder of the lock.")
         @OptionGroup var held: HeldLockArguments
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(held.request(LockSubcommand.kind, "/check", method: "GET"), connection)
-        }
+        func request() -> ParleyRequest { held.request(LockSubcommand.kind, "/check", method: "GET") }
     }
 
-    struct Break: ParsableCommand {
+    struct Break: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "break",
             abstract: "Take a lock from its holders. It passes on when they have stopped, or after their TTL."
@@ -108,9 +111,7 @@ struct LockSubcommand: LockKindSubcommand {
         @Argument(help: "The lock.") var name: String
         @OptionGroup var force: ForceOption
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(force.deletion("/locks", name), connection)
-        }
+        func request() -> ParleyRequest { force.deletion("/locks", name) }
     }
 }
 
@@ -133,7 +134,12 @@ struct ElectSubcommand: LockKindSubcommand {
         defaultSubcommand: Run.self)
     static let kind = LockKind.election
     static let noun = "election"
-    static let table = Table.elections
+    static let table: Table = Table(
+        noun: "election",
+        columns: [
+            ("ELECTION", "name"), ("LEADER", "leader.candidate"), ("USER", "leader.user"),
+            ("VALUE", "leader.value"), ("LEFT", "leader.remaining_ms"), ("WAITING", "queue_length"),
+        ])
     static let release = "resign"
 
     struct Run: ParsableCommand {
@@ -169,17 +175,17 @@ struct ElectSubcommand: LockKindSubcommand {
         }
     }
 
-    struct Proclaim: ParsableCommand {
+    struct Proclaim: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "proclaim", abstract: "Publish a new value as the leader.")
         @OptionGroup var held: HeldLockArguments
         @Argument(help: "The value.") var value: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var request = held.request(ElectSubcommand.kind, "/proclaim")
             request.query.append(("value", value))
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 }
@@ -203,7 +209,12 @@ struct SemaphoreSubcommand: LockKindSubcommand {
         ], defaultSubcommand: Run.self)
     static let kind = LockKind.semaphore
     static let noun = "semaphore"
-    static let table = Table.semaphores
+    static let table: Table = Table(
+        noun: "semaphore",
+        columns: [
+            ("SEMAPHORE", "name"), ("PERMITS", "permits"), ("HELD", "held"), ("FREE", "available"),
+            ("HOLDERS", "holder_count"), ("WAITING", "queue_length"),
+        ])
 
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
@@ -245,30 +256,25 @@ struct SemaphoreSubcommand: LockKindSubcommand {
         }
     }
 
-    struct Configure: ParsableCommand {
+    struct Configure: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create a semaphore, or change its number of permits.")
         @Argument(help: "The semaphore.") var name: String
         @Option(help: "The number of permits.") var permits: Int
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try creation.send(
-                ParleyRequest(
-                    "PUT", ParleyRequest.path("/semaphores", name), query: [("permits", "\(permits)")]), name,
-                connection)
+        func request() -> ParleyRequest {
+            ParleyRequest("PUT", "/semaphores", item: name, query: [("permits", "\(permits)")])
         }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a semaphore; its holders lose their permits.")
         @Argument(help: "The semaphore.") var name: String
         @OptionGroup var force: ForceOption
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(force.deletion("/semaphores", name), connection)
-        }
+        func request() -> ParleyRequest { force.deletion("/semaphores", name) }
     }
 }
 
@@ -290,51 +296,51 @@ extension LockKindSubcommand {
 }
 
 /// Renews a lock of any kind.
-struct RenewLockSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
+struct RenewLockSubcommand<Parent: LockKindSubcommand>: RequestCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: "renew", abstract: "Renew the \(Parent.noun), restarting its TTL.")
     }
     @OptionGroup var held: HeldLockArguments
     @OptionGroup(title: "Connection") var connection: ClientOptions
-    func run() throws { try sendAndPrint(held.request(Parent.kind, "/renew"), connection) }
+    func request() -> ParleyRequest { held.request(Parent.kind, "/renew") }
 }
 
 /// Releases a lock of any kind.
-struct ReleaseLockSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
+struct ReleaseLockSubcommand<Parent: LockKindSubcommand>: RequestCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: Parent.release, abstract: "Release the \(Parent.noun) before it expires.")
     }
     @OptionGroup var held: HeldLockArguments
     @OptionGroup(title: "Connection") var connection: ClientOptions
-    func run() throws { try sendAndPrint(held.request(Parent.kind, "/" + Parent.release), connection) }
+    func request() -> ParleyRequest { held.request(Parent.kind, "/" + Parent.release) }
 }
 
 /// Shows one lock, or all locks of a kind.
-struct ShowLocksSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
+struct ShowLocksSubcommand<Parent: LockKindSubcommand>: ShowOrListCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(commandName: "show", abstract: "Show one \(Parent.noun), or all of them.")
     }
     @Argument(help: "The \(Parent.noun).") var name: String?
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
-    func run() throws {
-        if let name {
-            // The most that a node lists, which covers every queue.
-            let maxListed: Int = 10_000
-            let path: String = ParleyRequest.path(Parent.kind.path, name)
-            var client: ClusterClient<CurlTransport> = try connection.client()
-            let response: ParleyResponse = try withClientErrors { () throws(ClientError) in
-                try client.sendChecked(ParleyRequest("GET", path, query: [("limit", "\(maxListed)")]))
-            }
-            printResponse(response.body)
-            if let count = (try? response.json())?.number("holder_count"), count > maxListed {
-                printWarning("only the first \(maxListed) of \(count) holders are listed")
-            }
-            return
+
+    static var table: Table { Parent.table }
+    /// The most that a node lists, which covers every queue.
+    private static var maxListed: Int { 10_000 }
+
+    var itemRequest: ParleyRequest? {
+        name.map { ParleyRequest("GET", Parent.kind.path, item: $0, query: [("limit", "\(Self.maxListed)")]) }
+    }
+
+    func request() -> ParleyRequest { ParleyRequest("GET", Parent.kind.path) }
+
+    func showItem(_ response: ParleyResponse) {
+        printResponse(response.body)
+        if let count = (try? response.json())?.number("holder_count"), count > Self.maxListed {
+            printWarning("only the first \(Self.maxListed) of \(count) holders are listed")
         }
-        try list(ParleyRequest("GET", Parent.kind.path), as: Parent.table, output, connection)
     }
 }
 

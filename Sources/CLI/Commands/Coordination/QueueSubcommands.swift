@@ -21,7 +21,7 @@ struct QueueSubcommand: ParsableCommand {
             Configure.self, Purge.self, Remove.self,
         ])
 
-    struct Send: ParsableCommand, AcceptsRawBytes {
+    struct Send: RequestCommand, AcceptsRawBytes {
         static let configuration = CommandConfiguration(
             commandName: "send", abstract: "Enqueue a message, creating the queue if needed.")
         @Argument(help: "The queue.") var queue: String
@@ -35,16 +35,15 @@ struct QueueSubcommand: ParsableCommand {
         @Option(help: ArgumentHelp("A deduplication id.", valueName: "id")) var dedupe: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             var query = durationQueryItems(("delay", delay), ("ttl", ttl))
             if let priority { query.append(("priority", "\(priority)")) }
             if let dedupe { query.append(("dedupe", dedupe)) }
-            try sendAndPrint(
-                ParleyRequest(
-                    "POST", ParleyRequest.path("/queues", queue), query: query,
-                    headers: [("Content-Type", "application/octet-stream")],
-                    body: try readArgument(message, limit: 1 << 20)
-                ).traced, connection)
+            return ParleyRequest(
+                "POST", ParleyRequest.path("/queues", queue), query: query,
+                headers: [("Content-Type", "application/octet-stream")],
+                body: try readArgument(message, limit: 1 << 20)
+            ).traced
         }
     }
 
@@ -96,21 +95,19 @@ struct QueueSubcommand: ParsableCommand {
         }
     }
 
-    struct Acknowledge: ParsableCommand {
+    struct Acknowledge: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "ack", abstract: "Acknowledge a message, which deletes it.")
         @Argument(help: "The queue.") var queue: String
         @Argument(help: "The receipt that receive printed.") var receipt: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            let query: [(name: String, value: String?)] = [("receipt", receipt)]
-            try sendAndPrint(
-                ParleyRequest("POST", ParleyRequest.path("/queues", queue, "/ack"), query: query), connection)
+        func request() -> ParleyRequest {
+            ParleyRequest("POST", "/queues", item: queue, "/ack", query: [("receipt", receipt)])
         }
     }
 
-    struct Nack: ParsableCommand {
+    struct Nack: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "nack", abstract: "Return a message to the queue for redelivery.")
         @Argument(help: "The queue.") var queue: String
@@ -119,15 +116,13 @@ struct QueueSubcommand: ParsableCommand {
             DurationArgument?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             let query = [("receipt", receipt)] + durationQueryItems(("delay", delay))
-            try sendAndPrint(
-                ParleyRequest("POST", ParleyRequest.path("/queues", queue, "/nack"), query: query), connection
-            )
+            return ParleyRequest("POST", "/queues", item: queue, "/nack", query: query)
         }
     }
 
-    struct Extend: ParsableCommand {
+    struct Extend: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "extend", abstract: "Extend a message's visibility timeout.")
         @Argument(help: "The queue.") var queue: String
@@ -136,46 +131,52 @@ struct QueueSubcommand: ParsableCommand {
             DurationArgument
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             let query = [("receipt", receipt)] + durationQueryItems(("visibility", visibility))
-            try sendAndPrint(
-                ParleyRequest("POST", ParleyRequest.path("/queues", queue, "/extend"), query: query),
-                connection)
+            return ParleyRequest("POST", "/queues", item: queue, "/extend", query: query)
         }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: ShowOrListCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show a queue, or all of them.")
+        static let table: Table = Table(
+            noun: "queue",
+            columns: [
+                ("QUEUE", "name"), ("READY", "ready"), ("IN FLIGHT", "in_flight"), ("DELAYED", "delayed"),
+                ("DEAD", "dead"), ("DROPPED", "dropped"), ("EXPIRED", "expired"),
+            ])
         @Argument(help: "The queue.") var queue: String?
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            if let queue {
-                return try sendAndPrint(
-                    ParleyRequest("GET", ParleyRequest.path("/queues", queue)), connection)
-            }
-            try list(ParleyRequest("GET", "/queues"), as: .queues, output, connection)
-        }
+        var itemRequest: ParleyRequest? { queue.map { ParleyRequest("GET", "/queues", item: $0) } }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/queues") }
     }
 
-    struct Peek: ParsableCommand {
+    struct Peek: ListCommand {
         static let configuration = CommandConfiguration(
             commandName: "peek", abstract: "Show the next messages without receiving them.")
+        static let table: Table = Table(
+            noun: "message",
+            columns: [
+                ("MESSAGE", "id"), ("ENQUEUED", "enqueued_at"), ("ATTEMPT", "attempt"),
+                ("PRIORITY", "priority"), ("BODY", "body"),
+            ], paging: .none)
         @Argument(help: "The queue.") var queue: String
         @Option(help: "The maximum number of messages.") var limit = 10
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            let query: [(name: String, value: String?)] = [("limit", "\(limit)")]
-            let request = ParleyRequest("GET", ParleyRequest.path("/queues", queue, "/peek"), query: query)
-            try list(request, as: .messages, output, connection, maxItems: (limit, "--limit"))
+        var maxItems: (count: Int, option: String)? { (limit, "--limit") }
+
+        func request() -> ParleyRequest {
+            ParleyRequest("GET", "/queues", item: queue, "/peek", query: [("limit", "\(limit)")])
         }
     }
 
-    struct Configure: ParsableCommand {
+    struct Configure: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create or configure a queue; omitted settings get their defaults.")
         @Argument(help: "The queue.") var queue: String
@@ -197,7 +198,9 @@ struct QueueSubcommand: ParsableCommand {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        var name: String { queue }
+
+        func request() -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             if let visibility { json.field("visibility_ms", visibility.span.milliseconds) }
@@ -207,31 +210,25 @@ struct QueueSubcommand: ParsableCommand {
             if let retention { json.field("retention_ms", retention.span.milliseconds) }
             if let order { json.field("order", order) }
             json.endObject()
-            try creation.send(
-                .json("PUT", ParleyRequest.path("/queues", queue), json.take()), queue, connection)
+            return .json("PUT", ParleyRequest.path("/queues", queue), json.take())
         }
     }
 
-    struct Purge: ParsableCommand {
+    struct Purge: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "purge", abstract: "Delete all messages of a queue.")
         @Argument(help: "The queue.") var queue: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(
-                ParleyRequest("DELETE", ParleyRequest.path("/queues", queue, "/messages")), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/queues", item: queue, "/messages") }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a queue with all its messages.")
         @Argument(help: "The queue.") var queue: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/queues", queue)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/queues", item: queue) }
     }
 }

@@ -3,7 +3,7 @@ import CLISupport
 import JSON
 import ParleyClient
 
-struct IncrementSubcommand: ParsableCommand, AcceptsRawBytes {
+struct IncrementSubcommand: RequestCommand, AcceptsRawBytes {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "increment", abstract: "Add to a key's number, and print the sum.",
         discussion: "A missing key counts as 0.")
@@ -15,15 +15,16 @@ struct IncrementSubcommand: ParsableCommand, AcceptsRawBytes {
     @OptionGroup(title: "Fences") var fences: FenceOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        let request: ParleyRequest = ParleyRequest(
+    func request() throws -> ParleyRequest {
+        ParleyRequest(
             "POST", ParleyRequest.keyPath(try keyBytes(key)),
             query: queryItems(("op", "incr"), ("by", String(by)), ("fence", fences.list)), body: [])
-        try sendAndSummarize(request, connection) { $0.text("value") }
     }
+
+    func show(_ response: ParleyResponse) { summarize(response) { $0.text("value") } }
 }
 
-struct CountSubcommand: ParsableCommand, AcceptsRawBytes {
+struct CountSubcommand: RequestCommand, AcceptsRawBytes {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "count", abstract: "Print the number of keys.")
 
@@ -34,7 +35,7 @@ struct CountSubcommand: ParsableCommand, AcceptsRawBytes {
         ParleyRequest("GET", "/kv", query: [("prefix", prefix), ("count", nil)])
     }
 
-    func run() throws {
-        try sendAndSummarize(Self.request(prefix: prefix), connection) { $0.number("count")?.description }
-    }
+    func request() -> ParleyRequest { Self.request(prefix: prefix) }
+
+    func show(_ response: ParleyResponse) { summarize(response) { $0.number("count")?.description } }
 }

@@ -3,26 +3,24 @@ import CLISupport
 import JSON
 import ParleyClient
 
-struct HistorySubcommand: ParsableCommand, AcceptsRawBytes {
+struct HistorySubcommand: PagedListCommand, AcceptsRawBytes {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "history", abstract: "List the retained changes of a key.")
+    static let table: Table = Table(
+        noun: "change",
+        columns: [("REVISION", "revision"), ("TIME", "time"), ("TYPE", "type"), ("VALUE", "value")])
 
     @Argument(help: "The key.") var key: String
     @OptionGroup var page: PageOptions
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        let request: ParleyRequest = ParleyRequest(
-            "GET", ParleyRequest.keyPath(try keyBytes(key)), query: [("history", nil)])
-        let table: Table = Table(
-            noun: "change",
-            columns: [("REVISION", "revision"), ("TIME", "time"), ("TYPE", "type"), ("VALUE", "value")])
-        try list(request, as: table, output, connection, page: page)
+    func request() throws -> ParleyRequest {
+        ParleyRequest("GET", ParleyRequest.keyPath(try keyBytes(key)), query: [("history", nil)])
     }
 }
 
-struct CompactSubcommand: ParsableCommand {
+struct CompactSubcommand: RequestCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "compact", abstract: "Discard the history before a revision.")
 
@@ -36,12 +34,13 @@ struct CompactSubcommand: ParsableCommand {
         }
     }
 
-    func run() throws {
-        let request: ParleyRequest = ParleyRequest(
+    func request() -> ParleyRequest {
+        ParleyRequest(
             "POST", "/compact",
             query: queryItems(("revision", revision?.description), ("keep", keep?.description)), body: [])
-        try sendAndSummarize(request, connection) {
-            $0.number("compact_revision").map { "compacted up to revision \($0)" }
-        }
+    }
+
+    func show(_ response: ParleyResponse) {
+        summarize(response) { $0.number("compact_revision").map { "compacted up to revision \($0)" } }
     }
 }

@@ -87,7 +87,7 @@ struct Put: ParsableCommand, AcceptsRawBytes {
     }
 }
 
-struct Get: ParsableCommand, AcceptsRawBytes {
+struct Get: ClientCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Print the value of a key.",
         discussion: """
@@ -113,15 +113,19 @@ struct Get: ParsableCommand, AcceptsRawBytes {
         }
     }
 
-    func run() throws {
+    func perform() throws -> GetResult? {
         let key = try keyBytes(key)
-        var client = try connection.client()
-        let found = try withClientErrors { () throws(ClientError) in
+        return try withClient { client in
             try client.get(
                 key, consistency: consistency, at: revision.map(Revision.init), instant: at,
                 metadata: meta || connection.json)
         }
-        guard let found else { throw CommandFailure(.notFound, "no such key: \(Terminal.printable(key))") }
+    }
+
+    func show(_ found: GetResult?) throws {
+        guard let found else {
+            throw CommandFailure(.notFound, "no such key: \(Terminal.printable(key.rawBytes))")
+        }
         if connection.json { return printResponse(found.body) }
         if meta { return printMetadata(found) }
         Terminal.write(found.value)
@@ -142,7 +146,7 @@ struct Get: ParsableCommand, AcceptsRawBytes {
 
 extension Consistency: ExpressibleByArgument {}
 
-struct Delete: ParsableCommand, AcceptsRawBytes {
+struct Delete: RequestCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete a key, or all keys with a prefix.",
         discussion: """
@@ -171,15 +175,18 @@ struct Delete: ParsableCommand, AcceptsRawBytes {
     }
 
     func run() throws {
-        if let key { try delete(try keyBytes(key)) } else { try deletePrefix() }
+        if let key { try delete(try keyBytes(key)) } else { try show(perform()) }
     }
 
-    private func deletePrefix() throws {
-        let request: ParleyRequest =
-            dryRun
+    /// The request for `--prefix`.
+    func request() -> ParleyRequest {
+        dryRun
             ? CountSubcommand.request(prefix: prefix ?? "")
             : ParleyRequest("DELETE", "/kv", query: queryItems(("prefix", prefix), ("fence", fences.list)))
-        try sendAndSummarize(request, connection) { json in
+    }
+
+    func show(_ response: ParleyResponse) {
+        summarize(response) { json in
             json.number(dryRun ? "count" : "deleted").map {
                 (dryRun ? "would delete " : "deleted ") + formatCount(Int($0), "key")
             }

@@ -3,7 +3,7 @@ import CLISupport
 import Glibc
 import ParleyClient
 
-struct BroadcastSubcommand: ParsableCommand, AcceptsRawBytes {
+struct BroadcastSubcommand: RequestCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
         commandName: "broadcast",
         abstract: "Broadcast a message to the inboxes of all nodes.",
@@ -28,7 +28,7 @@ struct BroadcastSubcommand: ParsableCommand, AcceptsRawBytes {
     @Argument(help: "The message; - for standard input.") var body: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
+    func request() throws -> ParleyRequest {
         var request = ParleyRequest("POST", "/broadcast", query: [("abstraction", abstraction.rawValue)])
         if let channel { request.query.append(("channel", channel)) }
         if let from { request.query.append(("from", from)) }
@@ -39,6 +39,6 @@ struct BroadcastSubcommand: ParsableCommand, AcceptsRawBytes {
             }
             request.body = read
         }
-        try sendAndPrint(request, connection)
+        return request
     }
 }

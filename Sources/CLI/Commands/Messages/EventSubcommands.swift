@@ -20,7 +20,7 @@ struct EventsSubcommand: ParsableCommand {
         subcommands: [Publish.self, List.self, Follow.self, Show.self],
         defaultSubcommand: List.self)
 
-    struct Publish: ParsableCommand, AcceptsRawBytes {
+    struct Publish: RequestCommand, AcceptsRawBytes {
         static let configuration = CommandConfiguration(
             commandName: "publish", abstract: "Publish an event; prints its id.")
         @Argument(help: "The event's topic.") var topic: String
@@ -29,24 +29,29 @@ struct EventsSubcommand: ParsableCommand {
         var ttl: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             var request = ParleyRequest("POST", ParleyRequest.path("/events", topic))
             if let ttl { request.query.append(("ttl", ttl)) }
             request.body = try readArgument(body, limit: 4_096)
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 
-    struct List: ParsableCommand {
+    struct List: ListCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the events that one node has received.")
+        static let table: Table = Table(
+            noun: "event",
+            columns: [
+                ("EVENT", "id"), ("TOPIC", "topic"), ("FROM", "origin"), ("AGE", "age_ms"), ("BODY", "body"),
+            ], paging: .afterID)
         @Option(help: "Only events of this topic.") var topic: String?
         @Option(help: ArgumentHelp("Only events after this position or event id.", valueName: "id"))
         var after: String?
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws { try list(eventsRequest(topic, after: after), as: .events, output, connection) }
+        func request() -> ParleyRequest { eventsRequest(topic, after: after) }
     }
 
     struct Follow: ParsableCommand {
@@ -97,7 +102,7 @@ struct EventsSubcommand: ParsableCommand {
         }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
             abstract:
@@ -109,9 +114,7 @@ struct EventsSubcommand: ParsableCommand {
         @Argument(help: "The event's id.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/events", id)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/events", item: id) }
     }
 }
 

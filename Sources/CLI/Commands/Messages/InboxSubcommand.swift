@@ -4,7 +4,7 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct InboxSubcommand: ParsableCommand {
+struct InboxSubcommand: ListCommand {
     static let configuration = CommandConfiguration(
         commandName: "inbox",
         abstract: "Show the messages in the inbox of a node or a participant.",
@@ -17,6 +17,12 @@ struct InboxSubcommand: ParsableCommand {
             --upto). A message is consumed once it is written to standard output, so two commands that \
             read one inbox at the same time can both print it.
             """)
+    static let table: Table = Table(
+        noun: "message",
+        columns: [
+            ("MESSAGE", "id"), ("FROM", "from"), ("CHANNEL", "channel"), ("TIME", "time"), ("BODY", "body"),
+            ("NOTE", "reason"),
+        ], paging: .none)
     @Argument(help: "The node, or the participant.") var name: String
     @Option(help: "Only messages of this channel.") var channel: String?
     @Option(help: ArgumentHelp("The most messages in one read. (default: 10)", valueName: "number")) var max:
@@ -38,27 +44,31 @@ struct InboxSubcommand: ParsableCommand {
         }
     }
 
+    var maxItems: (count: Int, option: String)? { (max ?? 10, "--max") }
+    var waiting: Instant.TimeAmount { .seconds(600) }
+
+    func request() -> ParleyRequest {
+        let query = queryItems(("channel", channel), ("max", max.map { "\($0)" }), ("wait", wait))
+        return ParleyRequest("GET", "/inbox", item: name, query: query)
+    }
+
     func run() throws {
-        let path = ParleyRequest.path("/inbox", name)
         if ack != nil || upto != nil {
-            var query: [(name: String, value: String?)] = ack.map { [("id", $0)] } ?? [("upto", upto)]
-            if let channel { query.append(("channel", channel)) }
-            return try sendAndPrint(ParleyRequest("POST", path + "/ack", query: query), connection)
+            let query = queryItems(("id", ack), ("upto", upto), ("channel", channel))
+            let request: ParleyRequest = ParleyRequest("POST", "/inbox", item: name, "/ack", query: query)
+            return printWithWarning(try connection.send(request))
         }
-        var request = ParleyRequest("GET", path)
-        for (name, value) in [("channel", channel), ("max", max.map { "\($0)" }), ("wait", wait)] {
-            if let value { request.query.append((name, value)) }
+        if follow { return try followMessages() }
+        let listing: Listing = try perform()
+        show(listing)
+        var client: ClusterClient<CurlTransport> = try connection.client()
+        for request in listing.items.map(acknowledgement) where take {
+            _ = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
         }
-        guard follow else {
-            let listing: Listing = try list(
-                request, as: .inbox, output, connection, maxItems: (max ?? 10, "--max"),
-                waiting: .seconds(600))
-            var client: ClusterClient<CurlTransport> = try connection.client()
-            for request in listing.items.map(acknowledgement) where take {
-                _ = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
-            }
-            return
-        }
+    }
+
+    private func followMessages() throws {
+        var request: ParleyRequest = request()
         var poller = try LongPoller(
             connection, wait: wait.flatMap { DurationArgument(argument: $0) }?.span ?? LongPoller.wait)
         if wait == nil { request.query.append(("wait", LongPoller.waitParameter)) }

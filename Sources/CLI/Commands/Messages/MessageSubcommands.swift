@@ -56,8 +56,7 @@ struct SendSubcommand: ParsableCommand, AcceptsRawBytes {
             request.body = bytes
             // Only the log recognises a key at another node.
             if delivery ?? .logged == .logged, key == nil { request.makeIdempotent() }
-            var client = try connection.client()
-            let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+            let response: ParleyResponse = try connection.send(request)
             printResponse(response.body)
             try check(response)
         }
@@ -74,7 +73,7 @@ struct SendSubcommand: ParsableCommand, AcceptsRawBytes {
     }
 }
 
-struct SentSubcommand: ParsableCommand {
+struct SentSubcommand: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "sent",
         abstract:
@@ -86,7 +85,5 @@ struct SentSubcommand: ParsableCommand {
     @Argument(help: "The message's id.") var id: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/messages", id)), connection)
-    }
+    func request() -> ParleyRequest { ParleyRequest("GET", "/messages", item: id) }
 }

@@ -24,7 +24,7 @@ struct ParticipantCommands: ParsableCommand {
         ])
 }
 
-struct ParticipantRegister: ParsableCommand {
+struct ParticipantRegister: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "register", abstract: "Register a participant, or renew its registration.")
 
@@ -42,28 +42,29 @@ struct ParticipantRegister: ParsableCommand {
     ) var move = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
+    func request() -> ParleyRequest {
         var request = ParleyRequest("PUT", ParleyRequest.path("/participants", name))
         if let ttl { request.query.append(("ttl", ttl)) }
         if move { request.query.append(("move", nil)) }
-        try sendAndPrint(request, connection)
+        return request
     }
 }
 
-struct ParticipantList: ParsableCommand {
+struct ParticipantList: PagedListCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the registered participants.")
+    static let table: Table = Table(
+        noun: "participant",
+        columns: [("PARTICIPANT", "participant"), ("HOME", "home"), ("SINCE", "registered_at")])
 
     @OptionGroup var page: PageOptions
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try list(ParleyRequest("GET", "/participants"), as: .participants, output, connection, page: page)
-    }
+    func request() -> ParleyRequest { ParleyRequest("GET", "/participants") }
 }
 
-struct ParticipantShow: ParsableCommand {
+struct ParticipantShow: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
         abstract: "Show a participant's lease and its home node, to which links deliver.")
@@ -71,12 +72,10 @@ struct ParticipantShow: ParsableCommand {
     @Argument(help: "The participant's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/participants", name)), connection)
-    }
+    func request() -> ParleyRequest { ParleyRequest("GET", "/participants", item: name) }
 }
 
-struct ParticipantStateSubcommand: ParsableCommand {
+struct ParticipantStateSubcommand: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "state", abstract: "Show or set a participant's state.")
 
@@ -85,24 +84,18 @@ struct ParticipantStateSubcommand: ParsableCommand {
         String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        guard let state else {
-            return try sendAndPrint(
-                ParleyRequest("GET", ParleyRequest.path("/participants", name, "/state")), connection)
-        }
-        try sendAndPrint(
-            .json("PUT", ParleyRequest.path("/participants", name, "/state"), state.rawBytes), connection)
+    func request() -> ParleyRequest {
+        let path: String = ParleyRequest.path("/participants", name, "/state")
+        return state.map { .json("PUT", path, $0.rawBytes) } ?? ParleyRequest("GET", path)
     }
 }
 
-struct ParticipantRemove: ParsableCommand {
+struct ParticipantRemove: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Remove a participant, with its inbox and its state.")
 
     @Argument(help: "The participant's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/participants", name)), connection)
-    }
+    func request() -> ParleyRequest { ParleyRequest("DELETE", "/participants", item: name) }
 }

@@ -3,7 +3,7 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct ParticipantStepSubcommand: ParsableCommand {
+struct ParticipantStepSubcommand: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "step",
         abstract: "In one atomic step, consume a participant's messages, update its state and send messages.",
@@ -31,7 +31,7 @@ struct ParticipantStepSubcommand: ParsableCommand {
         }
     }
 
-    func run() throws {
+    func request() throws -> ParleyRequest {
         var json = JSONWriter()
         json.beginObject()
         json.name("take")
@@ -61,7 +61,7 @@ struct ParticipantStepSubcommand: ParsableCommand {
         var request = ParleyRequest.json(
             "POST", ParleyRequest.path("/participants", name, "/step"), json.take())
         request.makeIdempotent(key: key)
-        try sendAndPrint(request, connection)
+        return request
     }
 
     private func write(
@@ -77,7 +77,7 @@ struct ParticipantStepSubcommand: ParsableCommand {
     }
 }
 
-struct ParticipantSnapshot: ParsableCommand {
+struct ParticipantSnapshot: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
         abstract: "Take a consistent global snapshot of all participants' states and in-flight messages.",
@@ -90,5 +90,5 @@ struct ParticipantSnapshot: ParsableCommand {
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try sendAndPrint(ParleyRequest("POST", "/state/snapshot"), connection) }
+    func request() -> ParleyRequest { ParleyRequest("POST", "/state/snapshot") }
 }

@@ -63,7 +63,9 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
             service, id: id, address: address, port: Int(port), tags: tag, meta: try metadata(),
             weight: weight)
         let requests = RegistrationRequests(instance, checks: checks)
-        guard !command.isEmpty, let timeToLive else { return try sendAndPrint(requests.register, connection) }
+        guard !command.isEmpty, let timeToLive else {
+            return printWithWarning(try connection.send(requests.register))
+        }
         let client = try connection.client()
         let environment = ChildEnvironment(
             [("PARLEY_SERVICE", service), ("PARLEY_INSTANCE", instance.id)], endpoints: client.endpoints)

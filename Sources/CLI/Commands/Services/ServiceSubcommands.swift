@@ -42,38 +42,45 @@ struct InstanceFilter: ParsableArguments {
     var request: ParleyRequest { .instances(of: service, tags: tag, includesCritical: !healthy) }
 }
 
-struct ServiceDeregister: ParsableCommand {
+struct ServiceDeregister: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "deregister", abstract: "Remove an instance.")
 
     @OptionGroup var instance: InstanceArguments
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try sendAndPrint(instance.request("DELETE"), connection) }
+    func request() -> ParleyRequest { instance.request("DELETE") }
 }
 
-struct ServiceList: ParsableCommand {
+struct ServiceList: PagedListCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the services, and count their instances by status.")
+    static let table: Table = Table(
+        noun: "service",
+        columns: ["name", "passing", "warning", "critical", "tags"].map { ($0.uppercased(), $0) })
 
     @OptionGroup var page: PageOptions
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try list(ParleyRequest("GET", "/services"), as: .services, output, connection, page: page)
-    }
+    func request() -> ParleyRequest { ParleyRequest("GET", "/services") }
 }
 
-struct ServiceShow: ParsableCommand {
+struct ServiceShow: ListCommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "List a service's instances.")
+    static let table: Table = Table(
+        noun: "instance",
+        columns: ["id", "address", "port", "status", "tags", "node", "maintenance"].map {
+            ($0.uppercased(), $0)
+        } + [("OUTPUT", "checks.output")],
+        state: "status", items: "instances", paging: .none, flags: ["maintenance"])
 
     @OptionGroup var filter: InstanceFilter
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try list(filter.request, as: .instances, output, connection) }
+    func request() -> ParleyRequest { filter.request }
 }
 
 struct ServiceWatch: ParsableCommand {
@@ -105,7 +112,7 @@ struct ServiceWatch: ParsableCommand {
     }
 }
 
-struct ServiceHeartbeat: ParsableCommand {
+struct ServiceHeartbeat: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "heartbeat", abstract: "Report the status of an instance that has a TTL check.")
 
@@ -117,13 +124,13 @@ struct ServiceHeartbeat: ParsableCommand {
     @Option(help: ArgumentHelp("The check, if there are several.", valueName: "id")) var check: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
+    func request() -> ParleyRequest {
         let query = queryItems(("note", note), ("check", check))
-        try sendAndPrint(instance.request("POST", "/" + status.rawValue, query), connection)
+        return instance.request("POST", "/" + status.rawValue, query)
     }
 }
 
-struct ServiceMaintenance: ParsableCommand {
+struct ServiceMaintenance: RequestCommand {
     static let configuration = CommandConfiguration(
         commandName: "maintenance", abstract: "Make an instance critical, whatever its checks report.")
 
@@ -136,8 +143,8 @@ struct ServiceMaintenance: ParsableCommand {
         if end, reason != nil { throw ValidationError("--reason cannot be combined with --end") }
     }
 
-    func run() throws {
+    func request() -> ParleyRequest {
         let query = queryItems(("reason", reason))
-        try sendAndPrint(instance.request(end ? "DELETE" : "PUT", "/maintenance", query), connection)
+        return instance.request(end ? "DELETE" : "PUT", "/maintenance", query)
     }
 }

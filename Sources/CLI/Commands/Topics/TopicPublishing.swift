@@ -6,16 +6,14 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct TopicPublish: ParsableCommand, AcceptsRawBytes {
+struct TopicPublish: RequestCommand, AcceptsRawBytes {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "publish", abstract: "Publish a message, creating the topic if needed.")
     @Argument(help: "The topic.") var topic: String
     @Argument(help: "The message; - for standard input.") var body: String = "-"
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
-        try sendAndPrint(try post(body, to: ParleyRequest.path("/topics", topic)).traced, connection)
-    }
+    func request() throws -> ParleyRequest { try post(body, to: ParleyRequest.path("/topics", topic)).traced }
 }
 
 struct TopicRequest: ParsableCommand, AcceptsRawBytes {
@@ -73,7 +71,7 @@ struct TopicRequest: ParsableCommand, AcceptsRawBytes {
     }
 }
 
-struct TopicReply: ParsableCommand, AcceptsRawBytes {
+struct TopicReply: RequestCommand, AcceptsRawBytes {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "reply", abstract: "Reply to a request.",
         discussion: "The first reply wins. For a later one, the response has \"duplicate\":true.")
@@ -82,9 +80,9 @@ struct TopicReply: ParsableCommand, AcceptsRawBytes {
     @Argument(help: "The reply; - for standard input.") var body: String = "-"
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws {
+    func request() throws -> ParleyRequest {
         let path: String = ParleyRequest.path("/topics", topic, "/reply")
-        try sendAndPrint(try post(body, to: path, query: [("offset", "\(offset)")]), connection)
+        return try post(body, to: path, query: [("offset", "\(offset)")])
     }
 }
 

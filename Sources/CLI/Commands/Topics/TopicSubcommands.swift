@@ -20,7 +20,7 @@ struct TopicSubcommand: ParsableCommand {
             Configure.self, Remove.self,
         ])
 
-    struct Subscribe: ParsableCommand {
+    struct Subscribe: RequestCommand {
         enum Start: String, CaseIterable, ExpressibleByArgument { case oldest, next }
 
         static let configuration: CommandConfiguration = CommandConfiguration(
@@ -37,44 +37,45 @@ struct TopicSubcommand: ParsableCommand {
             if start != nil, after != nil { throw ValidationError("use either --start or --after") }
         }
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var request: ParleyRequest = ParleyRequest(
                 "PUT", ParleyRequest.path(topic: topic, subscriber: subscriber),
                 query: queryItems(("start", start?.rawValue), ("after", after?.description)))
             // A repeated move would undo the acknowledgements since the first one.
             request.isIdempotent = after == nil
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 
-    struct Unsubscribe: ParsableCommand {
+    struct Unsubscribe: RequestCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "unsubscribe", abstract: "Delete a subscriber with its cursor.")
         @Argument(help: "The topic.") var topic: String
         @Argument(help: "The subscriber.") var subscriber: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(
-                ParleyRequest("DELETE", ParleyRequest.path(topic: topic, subscriber: subscriber)), connection)
+        func request() -> ParleyRequest {
+            ParleyRequest("DELETE", ParleyRequest.path(topic: topic, subscriber: subscriber))
         }
     }
 
-    struct Subscribers: ParsableCommand {
+    struct Subscribers: ListCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "subscribers", abstract: "List a topic's subscribers, and how far each is behind.")
+        static let table: Table = Table(
+            noun: "subscriber",
+            columns: [
+                ("SUBSCRIBER", "name"), ("OFFSET", "offset"), ("LAG", "lag"), ("GAP", "gap"),
+                ("OLDEST", "oldest_published_at"),
+            ])
         @Argument(help: "The topic.") var topic: String
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try list(
-                ParleyRequest("GET", ParleyRequest.path("/topics", topic, "/subscribers")), as: .subscribers,
-                output, connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/topics", item: topic, "/subscribers") }
     }
 
-    struct Acknowledge: ParsableCommand {
+    struct Acknowledge: RequestCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "ack", abstract: "Acknowledge all of a subscriber's messages up to an offset.")
         @Argument(help: "The topic.") var topic: String
@@ -82,32 +83,34 @@ struct TopicSubcommand: ParsableCommand {
         @Argument(help: "The offset of the last processed message.") var offset: UInt64
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(.acknowledgement(of: offset, topic: topic, subscriber: subscriber), connection)
-        }
+        func request() -> ParleyRequest { .acknowledgement(of: offset, topic: topic, subscriber: subscriber) }
     }
 
-    struct ListTopics: ParsableCommand {
+    struct ListTopics: ListCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "list", abstract: "List the topics.")
+        static let table: Table = Table(
+            noun: "topic",
+            columns: [
+                ("TOPIC", "name"), ("MESSAGES", "messages"), ("BYTES", "bytes"), ("AT MOST", "max_bytes"),
+                ("RETENTION", "retention_ms"), ("DROPPED", "dropped"), ("LAST OFFSET", "last_offset"),
+            ])
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws { try list(ParleyRequest("GET", "/topics"), as: .topics, output, connection) }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/topics") }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "show", abstract: "Show a topic's settings and size.")
         @Argument(help: "The topic.") var topic: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/topics", topic)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/topics", item: topic) }
     }
 
-    struct Configure: ParsableCommand {
+    struct Configure: SetCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "set", abstract: "Create or configure a topic; omitted settings are kept.")
         @Argument(help: "The topic.") var topic: String
@@ -120,26 +123,26 @@ struct TopicSubcommand: ParsableCommand {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        var name: String { topic }
+
+        func request() -> ParleyRequest {
             var json: JSONWriter = JSONWriter()
             json.beginObject()
             if let retention { json.field("retention_ms", UInt64(clamping: retention.span.milliseconds)) }
             if let maxBytes { json.field("max_bytes", UInt64(clamping: maxBytes.bytes)) }
             json.endObject()
             let path: String = ParleyRequest.path("/topics", topic)
-            try creation.send(.json("PUT", path, json.take()), topic, connection)
+            return .json("PUT", path, json.take())
         }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a topic with its messages and subscribers.")
         @Argument(help: "The topic.") var topic: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/topics", topic)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/topics", item: topic) }
     }
 }
 
@@ -160,19 +163,4 @@ extension ParleyRequest {
         request.isIdempotent = true
         return request
     }
-}
-
-extension Table {
-    static let topics: Table = Table(
-        noun: "topic",
-        columns: [
-            ("TOPIC", "name"), ("MESSAGES", "messages"), ("BYTES", "bytes"), ("AT MOST", "max_bytes"),
-            ("RETENTION", "retention_ms"), ("DROPPED", "dropped"), ("LAST OFFSET", "last_offset"),
-        ])
-    static let subscribers: Table = Table(
-        noun: "subscriber",
-        columns: [
-            ("SUBSCRIBER", "name"), ("OFFSET", "offset"), ("LAG", "lag"), ("GAP", "gap"),
-            ("OLDEST", "oldest_published_at"),
-        ])
 }

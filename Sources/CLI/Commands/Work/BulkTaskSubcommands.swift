@@ -29,7 +29,7 @@ struct TaskRetry: ParsableCommand {
 
     func run() throws {
         guard let id else { return try retryFailed() }
-        try sendAndPrint(ParleyRequest("POST", ParleyRequest.path("/tasks", id, "/retry")), connection)
+        printWithWarning(try connection.send(ParleyRequest("POST", "/tasks", item: id, "/retry")))
     }
 
     private var startTime: String? {
@@ -69,7 +69,7 @@ struct TaskCancel: ParsableCommand {
 
     func run() throws {
         if let id {
-            return try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/tasks", id)), connection)
+            return printWithWarning(try connection.send(ParleyRequest("DELETE", "/tasks", item: id)))
         }
         let (count, _) = try changeTasks(
             "/tasks/cancel", counting: "cancelled", kinds: kind,

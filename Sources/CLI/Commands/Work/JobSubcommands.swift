@@ -35,7 +35,7 @@ struct JobSubcommand: ParsableCommand {
         }
     }
 
-    struct Create: ParsableCommand {
+    struct Create: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "create", abstract: "Create a job.")
         @Argument(help: "The job's parts (units of work), one per argument.") var parts: [String] = []
         @Option(
@@ -73,7 +73,7 @@ struct JobSubcommand: ParsableCommand {
             }
         }
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             if let from, let to {
@@ -97,22 +97,26 @@ struct JobSubcommand: ParsableCommand {
             if let backupAfter { json.field("backup_after_ms", backupAfter.span.milliseconds) }
             if let maxAttempts { json.field("max_attempts", maxAttempts) }
             json.endObject()
-            try sendAndPrint(.json("POST", "/jobs", json.take()), connection)
+            return .json("POST", "/jobs", json.take())
         }
     }
 
-    struct ListJobs: ParsableCommand {
+    struct ListJobs: PagedListCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the jobs.")
+        static let table: Table = Table(
+            noun: "job",
+            columns: [
+                ("JOB", "id"), ("STATE", "state"), ("DONE", "done"), ("OF", "of"), ("CLAIMED", "claimed"),
+                ("OPEN", "open"), ("BEGUN", "created_at"),
+            ])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try list(ParleyRequest("GET", "/jobs"), as: .jobs, output, connection, page: page)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/jobs") }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show a job's progress and result.")
         @Argument(help: "The job.") var job: String
@@ -120,16 +124,18 @@ struct JobSubcommand: ParsableCommand {
         var wait: DurationArgument?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
+        func request() -> ParleyRequest {
+            ParleyRequest("GET", "/jobs", item: job, query: durationQueryItems(("wait", wait)))
+        }
+
         func run() throws {
-            let request = ParleyRequest(
-                "GET", ParleyRequest.path("/jobs", job), query: durationQueryItems(("wait", wait)))
-            guard let wait else { return try sendAndPrint(request, connection) }
+            guard let wait else { return try show(perform()) }
             var poller = try LongPoller(connection, wait: wait.span)
-            printResponse(try poller.poll(request, until: .now).body)
+            printResponse(try poller.poll(request(), until: .now).body)
         }
     }
 
-    struct Claim: ParsableCommand {
+    struct Claim: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "claim", abstract: "Claim one part of a job to work on.",
             discussion: "Exits with 3 if no part is available.")
@@ -139,14 +145,15 @@ struct JobSubcommand: ParsableCommand {
             DurationArgument?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        var waiting: Instant.TimeAmount { wait?.span ?? .zero }
+
+        func request() -> ParleyRequest {
             let query =
                 [("worker", worker ?? LockedCommandOptions.defaultOwner)] + durationQueryItems(("wait", wait))
-            var client = try connection.client(waiting: wait?.span ?? .zero)
-            let response = try withClientErrors { () throws(ClientError) in
-                try client.sendChecked(
-                    ParleyRequest("POST", ParleyRequest.path("/jobs", job, "/parts/claim"), query: query))
-            }
+            return ParleyRequest("POST", "/jobs", item: job, "/parts/claim", query: query)
+        }
+
+        func show(_ response: ParleyResponse) throws {
             if response.status == 204 { throw CommandFailure(.notFound, "no part of \(job) is available") }
             printResponse(response.body)
         }
@@ -168,22 +175,22 @@ struct JobSubcommand: ParsableCommand {
         }
     }
 
-    struct Done: ParsableCommand {
+    struct Done: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "done", abstract: "Complete a part with its result.")
         @OptionGroup var held: ClaimedPartArguments
         @Argument(help: "The result; - for standard input.") var result: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             guard let json = JobSubcommand.json(try readArgument(result, limit: 1 << 20)) else {
                 throw CommandFailure(.failure, "the result is neither JSON nor text")
             }
-            try sendAndPrint(held.request("", json), connection)
+            return held.request("", json)
         }
     }
 
-    struct Fail: ParsableCommand {
+    struct Fail: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "fail",
             abstract: "Report that a part failed; it is retried a limited number of times.")
@@ -192,21 +199,19 @@ struct JobSubcommand: ParsableCommand {
         @Flag(help: "Fail the whole job instead of retrying.") var final = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() -> ParleyRequest {
             var request = held.request("/fail", reason.rawBytes)
             if final { request.query.append(("final", nil)) }
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 
-    struct Cancel: ParsableCommand {
+    struct Cancel: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "cancel", abstract: "Cancel a job.")
         @Argument(help: "The job.") var job: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/jobs", job)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/jobs", item: job) }
     }
 
     struct Run: ParsableCommand {

@@ -21,7 +21,7 @@ struct ScheduleSubcommand: ParsableCommand {
             Configure.self, List.self, Show.self, Pause.self, Resume.self, Trigger.self, Remove.self,
         ])
 
-    struct Configure: ParsableCommand {
+    struct Configure: SetCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create or update a schedule.")
         @Argument(help: "The schedule.") var name: String
@@ -34,7 +34,7 @@ struct ScheduleSubcommand: ParsableCommand {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             json.field("cron", cron)
@@ -46,71 +46,62 @@ struct ScheduleSubcommand: ParsableCommand {
             terms.write(to: &json)
             json.endObject()
             json.endObject()
-            try creation.send(
-                .json("PUT", ParleyRequest.path("/schedules", name), json.take()), name, connection)
+            return .json("PUT", ParleyRequest.path("/schedules", name), json.take())
         }
     }
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the schedules.")
+        static let table: Table = Table(
+            noun: "schedule",
+            columns: [
+                ("SCHEDULE", "schedule"), ("TIMES", "cron"), ("KIND", "task.kind"), ("NEXT", "next"),
+                ("SKIPPED", "skipped"), ("ZONE", "time_zone"), ("PAUSED", "paused"),
+            ])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/schedules"), as: .schedules, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/schedules") }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show a schedule, its next run and its last task.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/schedules", name)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/schedules", item: name) }
     }
 
-    struct Pause: ParsableCommand {
+    struct Pause: RequestCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "pause", abstract: "Add no tasks until the schedule is resumed.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(
-                ParleyRequest("POST", ParleyRequest.path("/schedules", name, "/pause")), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("POST", "/schedules", item: name, "/pause") }
     }
 
-    struct Resume: ParsableCommand {
+    struct Resume: RequestCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "resume", abstract: "Continue a paused schedule with its next run.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(
-                ParleyRequest("POST", ParleyRequest.path("/schedules", name, "/resume")), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("POST", "/schedules", item: name, "/resume") }
     }
 
-    struct Trigger: ParsableCommand {
+    struct Trigger: RequestCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "trigger", abstract: "Add a schedule's task now.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(
-                ParleyRequest("POST", ParleyRequest.path("/schedules", name, "/trigger")), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("POST", "/schedules", item: name, "/trigger") }
     }
 
-    struct Remove: ParsableCommand {
+    struct Remove: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a schedule, but keep the tasks that it added.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/schedules", name)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("DELETE", "/schedules", item: name) }
     }
 }

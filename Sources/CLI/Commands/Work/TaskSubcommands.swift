@@ -81,7 +81,7 @@ struct TaskSubcommand: ParsableCommand {
         }
     }
 
-    struct Add: ParsableCommand {
+    struct Add: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "add", abstract: "Add a task.")
         @OptionGroup var work: TaskArguments
         @OptionGroup var terms: TaskOptions
@@ -92,7 +92,7 @@ struct TaskSubcommand: ParsableCommand {
         @Option(help: ArgumentHelp("A deduplication id.", valueName: "id")) var dedupe: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func request() throws -> ParleyRequest {
             var json = JSONWriter()
             json.beginObject()
             try work.write(to: &json)
@@ -101,7 +101,7 @@ struct TaskSubcommand: ParsableCommand {
             if let at { json.field("run_at", at) }
             if let dedupe { json.field("dedupe", dedupe) }
             json.endObject()
-            try sendAndPrint(.json("POST", "/tasks", json.take()).traced, connection)
+            return .json("POST", "/tasks", json.take()).traced
         }
     }
 
@@ -122,39 +122,48 @@ struct TaskSubcommand: ParsableCommand {
         }
     }
 
-    struct List: ParsableCommand {
+    struct List: PagedListCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List tasks, the oldest first.")
+        static let table: Table = Table(
+            noun: "task",
+            columns: [
+                ("TASK", "id"), ("STATE", "state"), ("KIND", "kind"), ("ATTEMPTS", "attempts"),
+                ("WORKER", "worker"), ("ADDED", "created_at"), ("FINISHED", "finished_at"),
+                ("CAUSE", "cause"),
+            ])
         @Option(help: "Only tasks in this state: waiting, ready, claimed, completed, failed or cancelled.")
         var state: String?
         @Option(help: "Only tasks of this kind.") var kind: String?
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            let request = ParleyRequest("GET", "/tasks", query: queryItems(("state", state), ("kind", kind)))
-            try list(request, as: .tasks, output, connection, page: page)
+
+        func request() -> ParleyRequest {
+            ParleyRequest("GET", "/tasks", query: queryItems(("state", state), ("kind", kind)))
         }
     }
 
-    struct Counts: ParsableCommand {
+    struct Counts: PagedListCommand {
         static let configuration = CommandConfiguration(
             commandName: "counts", abstract: "Count the tasks by kind and state.")
+        static let table: Table = Table(
+            noun: "kind",
+            columns: ["kind", "waiting", "ready", "claimed", "completed", "failed", "cancelled"].map {
+                ($0.uppercased(), $0)
+            })
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/tasks/counts"), as: .taskCounts, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/tasks/counts") }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: RequestCommand {
         static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a task.")
         @Argument(help: "The task's id.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/tasks", id)), connection)
-        }
+        func request() -> ParleyRequest { ParleyRequest("GET", "/tasks", item: id) }
     }
 
     struct Wait: ParsableCommand {
@@ -192,7 +201,7 @@ struct TaskSubcommand: ParsableCommand {
         }
     }
 
-    struct Claim: ParsableCommand {
+    struct Claim: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "claim", abstract: "Claim one or more tasks.",
             discussion: "Exits with 3 if no task is available.")
@@ -204,16 +213,19 @@ struct TaskSubcommand: ParsableCommand {
             DurationArgument?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        var waiting: Instant.TimeAmount { wait?.span ?? .zero }
+
+        func request() -> ParleyRequest {
             let query =
                 queryItems(
                     ("worker", worker ?? LockedCommandOptions.defaultOwner), ("kinds", kinds),
                     ("max", max.map { "\($0)" })
                 )
                 + durationQueryItems(("wait", wait))
-            var client = try connection.client(waiting: wait?.span ?? .zero)
-            let request = ParleyRequest("POST", "/tasks/claim", query: query)
-            let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+            return ParleyRequest("POST", "/tasks/claim", query: query)
+        }
+
+        func show(_ response: ParleyResponse) throws {
             if response.status == 204 { throw CommandFailure(.notFound, "no task is available") }
             printResponse(response.body)
         }
@@ -230,51 +242,51 @@ struct TaskSubcommand: ParsableCommand {
         }
     }
 
-    struct Heartbeat: ParsableCommand {
+    struct Heartbeat: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "heartbeat", abstract: "Renew a claim, and optionally report progress.")
         @OptionGroup var task: ClaimedTaskArguments
         @Argument(help: "The task's progress.") var progress: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
+        func request() -> ParleyRequest {
             var request = task.request(progress == nil ? "/heartbeat" : "/progress")
             request.body = progress.map(\.rawBytes)
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 
-    struct Complete: ParsableCommand, AcceptsRawBytes {
+    struct Complete: RequestCommand, AcceptsRawBytes {
         static let configuration = CommandConfiguration(commandName: "complete", abstract: "Complete a task.")
         @OptionGroup var task: ClaimedTaskArguments
         @Argument(help: "The result; - for standard input.") var result: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
+        func request() throws -> ParleyRequest {
             var request = task.request("/complete")
             request.body = try result.map { try readArgument($0) }
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 
-    struct Fail: ParsableCommand {
+    struct Fail: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "fail", abstract: "Report that a task failed; it is retried later.")
         @OptionGroup var task: ClaimedTaskArguments
         @Argument(help: "Why the task failed.") var reason: String?
         @Flag(help: "Do not retry the task.") var final = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
+        func request() -> ParleyRequest {
             var request = task.request("/fail", final ? [("final", nil)] : [])
             request.body = reason.map(\.rawBytes)
-            try sendAndPrint(request, connection)
+            return request
         }
     }
 
-    struct Release: ParsableCommand {
+    struct Release: RequestCommand {
         static let configuration = CommandConfiguration(
             commandName: "release", abstract: "Give up a claimed task, without counting this as an attempt.")
         @OptionGroup var task: ClaimedTaskArguments
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws { try sendAndPrint(task.request("/release"), connection) }
+        func request() -> ParleyRequest { task.request("/release") }
     }
 }
 

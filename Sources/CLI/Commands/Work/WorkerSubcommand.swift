@@ -99,14 +99,19 @@ struct WorkerSubcommand: ParsableCommand, ListedResource {
         }
     }
 
-    struct Show: ParsableCommand {
+    struct Show: PagedListCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the registered workers and their task counts.")
+        static let table: Table = Table(
+            noun: "worker",
+            columns: [
+                ("WORKER", "worker"), ("TASKS", "claims"), ("AT MOST", "capacity"), ("LABELS", "labels"),
+                ("SINCE", "registered_at"),
+            ])
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/workers"), as: .workers, output, connection, page: page)
-        }
+
+        func request() -> ParleyRequest { ParleyRequest("GET", "/workers") }
     }
 }
