@@ -8,7 +8,7 @@ package final class CurlStream: @unchecked Sendable {
     /// Negative until the stream is connected.
     package private(set) var socket: Int32 = -1
     package let isEncrypted: Bool
-    private let multi: UnsafeMutableRawPointer
+    private let multi: CurlMulti = CurlMulti()
     private let easy: EasyHandle = EasyHandle()
     private let errorText: ErrorBuffer = ErrorBuffer()
     private let tls: TLSHookState?
@@ -16,8 +16,6 @@ package final class CurlStream: @unchecked Sendable {
 
     /// Starts connecting to `address`, a numeric `host:port`, or else to the numeric host of `url`.
     package init(url: String, via address: String?, files: ClientFiles) {
-        guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
-        self.multi = multi
         route = HeaderList(verbatim: address.map { ["::\($0)"] } ?? [])
         isEncrypted = !url.hasPrefix("http:")
         tls = isEncrypted ? easy.use(files) : nil
@@ -27,12 +25,12 @@ package final class CurlStream: @unchecked Sendable {
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText.pointer))
         easy.enableKeepalive()
         // If this fails, the stream never connects.
-        _ = curl_multi_add_handle(multi, easy.pointer)
+        multi.add(easy, mayFail: true)
     }
 
     deinit {
-        curl_multi_remove_handle(multi, easy.pointer)
-        curl_multi_cleanup(multi)
+        multi.remove(easy)
+        multi.close()
         easy.set(CURLOPT_CONNECT_TO, UnsafeRawPointer?.none)
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none)
     }
@@ -43,10 +41,9 @@ package final class CurlStream: @unchecked Sendable {
     /// Continues to connect, and returns whether the stream is connected.
     package func connect() throws(CurlError) -> Bool {
         guard socket < 0 else { return true }
-        var count: Int32 = 0
-        _ = curl_multi_perform(multi, &count)
-        guard let message = curl_multi_info_read(multi, &count) else { return false }
-        try check(parley_curl_message_result(message))
+        multi.perform()
+        guard let finished = multi.nextFinished() else { return false }
+        try check(finished.code)
         socket = parley_curl_active_socket(easy.pointer)
         if socket < 0 { try check(CURLE_RECV_ERROR) }
         return true

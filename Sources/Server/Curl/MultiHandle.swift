@@ -54,7 +54,7 @@ public struct MultiHandle: ~Copyable {
 
     package enum Phase { case connect, handshake, request }
 
-    private let multi: UnsafeMutableRawPointer
+    private let multi: CurlMulti = CurlMulti()
     private let callbackState: UnsafeMutablePointer<CallbackState>
     package let settings: Settings
     // Manually allocated, because slots hold noncopyable easy handles and can't be stored in an array.
@@ -66,26 +66,20 @@ public struct MultiHandle: ~Copyable {
 
     /// Creates a handle without transfers.
     public init(_ settings: Settings) {
-        _ = prepareLibrary
-        guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
-        self.multi = multi
         self.settings = settings
         slots = .allocate(capacity: capacity)
         callbackState = .allocate(capacity: 1)
         callbackState.initialize(to: CallbackState())
-        _ = parley_curl_multi_set_socket_function(multi, socketCallback)
-        _ = parley_curl_multi_set_pointer(multi, CURLMOPT_SOCKETDATA, callbackState)
-        _ = parley_curl_multi_set_timer_function(multi, timerCallback)
-        _ = parley_curl_multi_set_pointer(multi, CURLMOPT_TIMERDATA, callbackState)
-        _ = parley_curl_multi_set_long(multi, CURLMOPT_MAXCONNECTS, settings.idleConnections)
+        multi.observe(sockets: socketCallback, timer: timerCallback, context: callbackState)
+        multi.set(CURLMOPT_MAXCONNECTS, settings.idleConnections)
     }
 
     deinit {
         for index in 0..<slotCount {
-            if slots[index].isBusy { curl_multi_remove_handle(multi, slots[index].easy.pointer) }
+            if slots[index].isBusy { multi.remove(slots[index].easy) }
             (slots + index).deinitialize(count: 1)
         }
-        curl_multi_cleanup(multi)
+        multi.close()
         slots.deallocate()
         callbackState.deinitialize(count: 1)
         callbackState.deallocate()
@@ -132,7 +126,7 @@ public struct MultiHandle: ~Copyable {
     /// Cancels a transfer. Returns true if any part of its request may have been sent.
     public mutating func cancel(_ slot: Int) -> Bool {
         let hasSent = slots[slot].easy.hasSent
-        curl_multi_remove_handle(multi, slots[slot].easy.pointer)
+        multi.remove(slots[slot].easy)
         release(slot)
         return hasSent
     }
@@ -181,24 +175,15 @@ public struct MultiHandle: ~Copyable {
 
     /// Removes and returns the next finished transfer.
     public mutating func takeFinished() -> Finished? {
-        var left: Int32 = 0
-        while let message = curl_multi_info_read(multi, &left) {
-            guard message.pointee.msg == CURLMSG_DONE, let easy = message.pointee.easy_handle else {
-                continue
-            }
-            // Read the result now, because libcurl's message becomes invalid once the easy handle is removed
-            // from the multi handle.
-            let code = parley_curl_message_result(message)
-            var tag: UnsafeMutableRawPointer?
-            _ = parley_curl_get_pointer(easy, CURLINFO_PRIVATE, &tag)
-            let slot = Int(bitPattern: tag)
-            var finished = result(slot, code)
-            finished.lastPart = slots[slot].takePart()
-            curl_multi_remove_handle(multi, easy)
-            release(slot)
-            return finished
-        }
-        return nil
+        guard let (easy, code) = multi.nextFinished() else { return nil }
+        var tag: UnsafeMutableRawPointer?
+        _ = parley_curl_get_pointer(easy, CURLINFO_PRIVATE, &tag)
+        let slot = Int(bitPattern: tag)
+        var finished = result(slot, code)
+        finished.lastPart = slots[slot].takePart()
+        multi.remove(slots[slot].easy)
+        release(slot)
+        return finished
     }
 
     private func result(_ slot: Int, _ code: CURLcode) -> Finished {
@@ -214,17 +199,12 @@ public struct MultiHandle: ~Copyable {
     private mutating func begin(_ slot: Int, at now: Instant) {
         callbackState.pointee.now = now
         slots[slot].isBusy = true
-        let code = curl_multi_add_handle(multi, slots[slot].easy.pointer)
-        precondition(code == CURLM_OK, "curl_multi_add_handle failed with code \(code.rawValue)")
+        multi.add(slots[slot].easy)
     }
 
     private mutating func act(_ socket: Int32, _ events: Int32, _ now: Instant) {
         callbackState.pointee.now = now
-        var running: Int32 = 0
-        let code = curl_multi_socket_action(multi, socket, events, &running)
-        precondition(
-            code == CURLM_OK || code == CURLM_BAD_SOCKET,
-            "curl_multi_socket_action failed with code \(code.rawValue)")
+        multi.act(on: socket, events: events)
     }
 
     private mutating func release(_ slot: Int) {

@@ -6,7 +6,7 @@ package final class PollingMultiHandle {
     /// One request, which is never sent twice. It pauses while its response is not taken.
     package final class Transfer {
         fileprivate let easy = EasyHandle()
-        fileprivate let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
+        fileprivate let errorText: ErrorBuffer = ErrorBuffer()
         private let headers: HeaderList
         private let ready = StreamSink.ReadySlots()
         fileprivate let sink: StreamSink
@@ -28,8 +28,7 @@ package final class PollingMultiHandle {
             headers = HeaderList(HTTPClient.lines(of: request))
             sink = StreamSink(slot: 0, ready: ready, tls: easy.use(files), for: easy)
             sink.rechecksServer = true
-            errorText.pointee = 0
-            easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText))
+            easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText.pointer))
             easy.set(CURLOPT_URL, request.url)
             easy.set(CURLOPT_CUSTOMREQUEST, request.method)
             easy.set(CURLOPT_HTTPHEADER, headers)
@@ -45,10 +44,7 @@ package final class PollingMultiHandle {
             (body + [0]).withUnsafeBytes { easy.set(CURLOPT_COPYPOSTFIELDS, $0.baseAddress) }
         }
 
-        deinit {
-            easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none)
-            errorText.deallocate()
-        }
+        deinit { easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none) }
 
         /// Returns what has arrived since the last call; nil if nothing has.
         package func takePart() -> MultiHandle.Part? {
@@ -61,19 +57,14 @@ package final class PollingMultiHandle {
         }
     }
 
-    private let multi: UnsafeMutableRawPointer
+    private let multi: CurlMulti = CurlMulti()
     private var running: [UnsafeMutableRawPointer: Transfer] = [:]
 
-    package init() {
-        _ = prepareLibrary
-        guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
-        self.multi = multi
-        _ = parley_curl_multi_set_long(multi, CURLMOPT_MAXCONNECTS, 64)
-    }
+    package init() { multi.set(CURLMOPT_MAXCONNECTS, 64) }
 
     deinit {
         for transfer in running.values { remove(transfer) }
-        curl_multi_cleanup(multi)
+        multi.close()
     }
 
     /// Returns why a request can't be sent; nil if it can.
@@ -85,28 +76,25 @@ package final class PollingMultiHandle {
     package func start(_ request: CurlRequest, files: ClientFiles) -> Transfer {
         let transfer = Transfer(request, files)
         running[transfer.easy.pointer] = transfer
-        let code = curl_multi_add_handle(multi, transfer.easy.pointer)
-        precondition(code == CURLM_OK, "curl_multi_add_handle failed with code \(code.rawValue)")
+        multi.add(transfer.easy)
         return transfer
     }
 
     /// Stops a transfer, unless it has ended.
     package func remove(_ transfer: Transfer) {
         guard running.removeValue(forKey: transfer.easy.pointer) != nil else { return }
-        curl_multi_remove_handle(multi, transfer.easy.pointer)
+        multi.remove(transfer.easy)
     }
 
     /// Waits for network activity or ``wake()``, and then advances all transfers.
     package func poll(milliseconds: Int32) {
-        var count: Int32 = 0
-        curl_multi_poll(multi, nil, 0, milliseconds, nil)
-        curl_multi_perform(multi, &count)
-        while let message = curl_multi_info_read(multi, &count) {
-            guard let easy = message.pointee.easy_handle, let transfer = running[easy] else { continue }
-            let code = parley_curl_message_result(message)
+        multi.wait(milliseconds: milliseconds)
+        multi.perform()
+        while let (easy, code) = multi.nextFinished() {
+            guard let transfer = running[easy] else { continue }
             let detail =
                 code == CURLE_ABORTED_BY_CALLBACK
-                ? "the connection closed without a response" : String(cString: transfer.errorText)
+                ? "the connection closed without a response" : String(cString: transfer.errorText.pointer)
             transfer.result =
                 code == CURLE_OK
                 ? .success(())
@@ -118,5 +106,5 @@ package final class PollingMultiHandle {
     }
 
     /// Ends the wait of the current or next ``poll(milliseconds:)``.
-    package func wake() { curl_multi_wakeup(multi) }
+    package func wake() { multi.wake() }
 }

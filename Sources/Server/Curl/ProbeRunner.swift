@@ -210,50 +210,45 @@ package final class ProbeRunner {
         }
     }
 
-    private let multi: UnsafeMutableRawPointer
+    private let multi: CurlMulti = CurlMulti()
     private let allows: AddressFilter
     private var running: [UnsafeMutableRawPointer: Transfer] = [:]
 
     package init(allows: @escaping AddressFilter) {
-        _ = prepareLibrary
-        guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
-        (self.multi, self.allows) = (multi, allows)
+        self.allows = allows
         // Each probe must make its own connection, also with HTTP/2.
-        _ = parley_curl_multi_set_long(multi, CURLMOPT_PIPELINING, 0)
+        multi.set(CURLMOPT_PIPELINING, 0)
     }
 
     deinit {
         cancel { _ in true }
-        curl_multi_cleanup(multi)
+        multi.close()
     }
 
     package func start(_ probe: Probe) {
         let transfer = Transfer(probe, allows: allows)
         running[transfer.easy.pointer] = transfer
-        let code = curl_multi_add_handle(multi, transfer.easy.pointer)
-        precondition(code == CURLM_OK, "curl_multi_add_handle failed with code \(code.rawValue)")
+        multi.add(transfer.easy)
     }
 
     /// Ends the probes with the selected IDs, without results.
     package func cancel(where isSelected: (UInt64) -> Bool) {
         let selected: [Transfer] = running.values.filter { isSelected($0.probe.id) }
         for transfer in selected.sorted(by: { $0.probe.id < $1.probe.id }) {
-            curl_multi_remove_handle(multi, transfer.easy.pointer)
+            multi.remove(transfer.easy)
             running[transfer.easy.pointer] = nil
         }
     }
 
     /// Waits up to a second for network activity or for `wakeup` to be readable. Returns the ended probes.
     package func poll(wakeup: Int32) -> [(id: UInt64, result: Probe.Result)] {
-        var extra = curl_waitfd(fd: wakeup, events: Int16(CURL_WAIT_POLLIN), revents: 0)
-        var remaining: Int32 = 0
-        curl_multi_poll(multi, &extra, 1, 1_000, nil)
-        curl_multi_perform(multi, &remaining)
+        multi.wait(milliseconds: 1_000, wakeup: wakeup)
+        multi.perform()
         var ended: [(id: UInt64, result: Probe.Result)] = []
-        while let message = curl_multi_info_read(multi, &remaining) {
-            guard let easy = message.pointee.easy_handle, let transfer = running[easy] else { continue }
-            ended.append((transfer.probe.id, transfer.result(parley_curl_message_result(message))))
-            curl_multi_remove_handle(multi, easy)
+        while let (easy, code) = multi.nextFinished() {
+            guard let transfer = running[easy] else { continue }
+            ended.append((transfer.probe.id, transfer.result(code)))
+            multi.remove(transfer.easy)
             running[easy] = nil
         }
         return ended
