@@ -36,19 +36,17 @@ public struct ClusterClient<ClientTransport: Transport> {
     /// Within the timeout, a 429 is retried after its `Retry-After`, and a 401 is retried if the endpoints'
     /// ``TokenSource`` has a new token.
     public mutating func perform(_ request: ParleyRequest) throws(ClientError) -> ParleyResponse {
-        // A later rejection must not hide that an attempt may have been applied.
-        var doubt: ClientError?
+        var history: AttemptHistory = AttemptHistory(request, .failover)
         let response: ParleyResponse
         do throws(ClientError) {
             response = try retrying(request, as: endpoints[preferred]) {
                 client, request, timeout throws(ClientError) in
-                try client.tryEndpoints(request, within: timeout, doubt: &doubt)
+                try client.tryEndpoints(request, within: timeout, history: &history)
             }
         } catch {
-            throw doubt ?? error
+            throw history.unknownOutcome ?? error
         }
-        if let doubt, response.status >= 400, !response.settlesEarlierAttempts { throw doubt }
-        return response
+        return try history.conclude(with: response)
     }
 
     /// Runs a request that must succeed within the `remaining` time of a lease, which replaces ``timeout``.
@@ -67,12 +65,13 @@ public struct ClusterClient<ClientTransport: Transport> {
 
     /// Like ``send(_:to:)``, but retries a 429 and a 401 as ``perform(_:)`` does.
     public mutating func sendWithRetries(_ request: ParleyRequest, to endpoint: Endpoint) -> TransportResult {
+        var history: AttemptHistory = AttemptHistory(request, .oneEndpoint)
         var failure: TransportResult?
         do throws(ClientError) {
             let response = try retrying(request, as: endpoint) {
                 client, request, timeout throws(ClientError) in
                 let attempt = client.send(request, to: endpoint, within: timeout)
-                if case .answered(let response) = attempt { return response }
+                if let response = try? history.record(attempt, at: endpoint) { return response }
                 failure = attempt
                 throw .unavailable("no response", nil)
             }
@@ -85,7 +84,7 @@ public struct ClusterClient<ClientTransport: Transport> {
         _ operation: (inout Self, ParleyRequest, Instant.TimeAmount) throws(ClientError) -> ParleyResponse
     ) throws(ClientError) -> ParleyResponse {
         // A request with its own credentials does not use the endpoint's.
-        let usesToken = !request.headers.contains { $0.name == "Authorization" }
+        let usesToken = !request.hasHeader("Authorization")
         var policy = RetryPolicy(timeout: timeout, tokenSource: usesToken ? endpoint.tokenSource : nil)
         var next = (call: request, timeout: timeout)
         if let throttle, let delay = throttle.delay(for: request) {
@@ -100,11 +99,6 @@ public struct ClusterClient<ClientTransport: Transport> {
                 guard policy.shouldRetry(after: error) else { throw error }
                 continue
             }
-            if request.isWrite, response.status >= 400, !request.isIdempotent, !response.isRefusal,
-                !request.headers.contains(where: { $0.name == "Idempotency-Key" })
-            {
-                return response
-            }
             switch policy.decide(after: response) {
             case .retry: continue
             case .awaitingToken: throw .unavailable("the token was rejected", Problem(response))
@@ -116,9 +110,9 @@ public struct ClusterClient<ClientTransport: Transport> {
     }
 
     private mutating func tryEndpoints(
-        _ request: ParleyRequest, within timeout: Instant.TimeAmount, doubt: inout ClientError?
+        _ request: ParleyRequest, within timeout: Instant.TimeAmount, history: inout AttemptHistory
     ) throws(ClientError) -> ParleyResponse {
-        var failover = Failover(request)
+        history.startRound()
         let deadline = ContinuousClock.now + .nanoseconds(timeout.nanoseconds)
         var slowEndpoint: Endpoint?
         var slowConnections: Int = 0
@@ -128,44 +122,33 @@ public struct ClusterClient<ClientTransport: Transport> {
             guard remaining > .zero else { break }
             let attempt = attempt(
                 request, at: endpoints[index], remaining: remaining, others: endpoints.count - step - 1)
-            let decision: Failover.Decision = failover.evaluate(attempt, at: endpoints[index])
-            doubt = doubt ?? failover.unknownOutcome
-            switch decision {
-            case .done(let response):
-                preferred = index
-                return try followRedirect(response, request, until: deadline, doubt: &doubt)
-            case .next:
-                let took = remaining - (deadline - ContinuousClock.now).span
-                let usedShare =
-                    took.nanoseconds >= remaining.nanoseconds / Int64(endpoints.count - step) / 10 * 9
-                if usedShare, case .failed(_, true) = attempt {
-                    slowEndpoint = slowEndpoint ?? endpoints[index]
-                }
-                if took * 2 >= Self.connectTimeout, case .failed(_, false) = attempt { slowConnections += 1 }
-            case .fail(let error):
+            let response: ParleyResponse?
+            do throws(ClientError) { response = try history.record(attempt, at: endpoints[index]) } catch {
                 preferred = (index + 1) % endpoints.count
                 throw error
             }
+            if let response {
+                preferred = index
+                return try followRedirect(response, request, until: deadline, history: &history)
+            }
+            let took = remaining - (deadline - ContinuousClock.now).span
+            let usedShare = took.nanoseconds >= remaining.nanoseconds / Int64(endpoints.count - step) / 10 * 9
+            if usedShare, case .failed(_, true) = attempt { slowEndpoint = slowEndpoint ?? endpoints[index] }
+            if took * 2 >= Self.connectTimeout, case .failed(_, false) = attempt { slowConnections += 1 }
         }
         // Busy nodes are slow to finish a TLS handshake, whereas stopped ones refuse at once.
         let remaining: Instant.TimeAmount = (deadline - ContinuousClock.now).span
         if slowConnections == endpoints.count, remaining >= Self.connectTimeout {
-            return try tryEndpoints(request, within: remaining, doubt: &doubt)
+            return try tryEndpoints(request, within: remaining, history: &history)
         }
         if isRenewing, let index = slowEndpoint.flatMap(endpoints.firstIndex) {
             // A paused node must not use up most of the next renewal's time too.
             preferred = (index + 1) % endpoints.count
         }
-        guard let slowEndpoint, let cause = quorumFailure(at: slowEndpoint, until: deadline) else {
-            throw failover.unavailable
+        if let slowEndpoint, let cause = quorumFailure(at: slowEndpoint, until: deadline) {
+            history.recordTimeoutCause(cause)
         }
-        if case .unknownOutcome(let reason, let id)? = doubt {
-            doubt = .unknownOutcome("\(reason); \(cause)", requestID: id)
-        }
-        switch failover.unavailable {
-        case .unavailable(let reason, nil): throw .unavailable("\(cause) (\(reason))", nil)
-        case let error: throw error
-        }
+        throw history.unavailable
     }
 
     /// Asks a node whether it has lost its quorum, to explain a timeout. A node without a quorum first waits
@@ -183,22 +166,18 @@ public struct ClusterClient<ClientTransport: Transport> {
 
     private mutating func followRedirect(
         _ response: ParleyResponse, _ request: ParleyRequest, until deadline: ContinuousClock.Instant,
-        doubt: inout ClientError?
+        history: inout AttemptHistory
     ) throws(ClientError) -> ParleyResponse {
         guard response.status == 307, let location = response.header("location"),
             let path = location.firstRange(of: request.path),
             let endpoint = Endpoint(location[..<path.lowerBound])?.with(credentialsOf: response.endpoint)
         else { return response }
-        var failover = Failover(request)
-        defer { doubt = doubt ?? failover.unknownOutcome }
+        var redirect: AttemptHistory = AttemptHistory(request, .failover)
+        defer { history.recordRedirect(redirect) }
         let remaining = max(.milliseconds(1), (deadline - ContinuousClock.now).span)
-        switch failover.evaluate(
-            attempt(request, at: endpoint, remaining: remaining, others: 0), at: endpoint)
-        {
-        case .done(let response): return response
-        case .next: throw failover.exhausted
-        case .fail(let error): throw error
-        }
+        let result: TransportResult = attempt(request, at: endpoint, remaining: remaining, others: 0)
+        guard let response = try redirect.record(result, at: endpoint) else { throw redirect.error }
+        return response
     }
 
     /// Sends the request and returns the response. Throws unless its status is 2xx.

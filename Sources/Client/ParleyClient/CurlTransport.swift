@@ -14,21 +14,29 @@ public final class CurlTransport: Transport {
         _ request: ParleyRequest, at endpoint: Endpoint, timeout: Instant.TimeAmount,
         connectTimeout: Instant.TimeAmount
     ) -> TransportResult {
-        var httpRequest = CurlRequest(request.method, endpoint.url + request.target, body: request.body)
-        httpRequest.headers = request.headers
-        if !request.headers.contains(where: { $0.name == "Authorization" }) {
-            httpRequest.headers += endpoint.credentials
-        }
+        var httpRequest = CurlRequest(request, to: endpoint)
         httpRequest.timeout = timeout
         httpRequest.connectTimeout = connectTimeout
         do throws(CurlError) {
-            let response = try client.perform(httpRequest)
-            let headers = response.headers.map { (name: $0.name.lowercased(), value: $0.value) }
-            return .answered(
-                ParleyResponse(
-                    status: response.status, headers: headers, body: response.body, endpoint: endpoint))
+            return .answered(ParleyResponse(try client.perform(httpRequest), from: endpoint))
         } catch {
             return .failed(reason: error.reason, mayHaveArrived: error.reached)
         }
+    }
+}
+
+extension CurlRequest {
+    /// Adds the endpoint's credentials, unless the request has its own.
+    init(_ request: ParleyRequest, to endpoint: Endpoint) {
+        self.init(request.method, endpoint.url + request.target, body: request.body)
+        headers = request.headers + (request.hasHeader("Authorization") ? [] : endpoint.credentials)
+    }
+}
+
+extension ParleyResponse {
+    init(_ response: CurlResponse, from endpoint: Endpoint) {
+        self.init(
+            status: response.status, headers: response.headers.map { ($0.name.lowercased(), $0.value) },
+            body: response.body, endpoint: endpoint)
     }
 }

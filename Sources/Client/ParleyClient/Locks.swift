@@ -50,11 +50,7 @@ extension ClusterClient {
             if response.isOutcomeExpired {
                 throw .unknownOutcome(problem.detail, requestID: problem.requestID)
             }
-            if response.status >= 500 || response.status == 429 { return .open("\(endpoint): \(problem)") }
-            guard response.status < 400 || response.isRefusal else {
-                if problem.isTransient { return .open("\(endpoint): \(problem)") }
-                throw .unknownOutcome("\(endpoint): \(problem)", requestID: nil)
-            }
+            if let reason = try response.reasonToRepeat(at: endpoint) { return .open(reason) }
             guard ["lock_held", "election_lost", "no_permits", "grant_ended"].contains(problem.code) else {
                 throw .refused(problem)
             }

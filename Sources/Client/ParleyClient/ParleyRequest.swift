@@ -37,6 +37,8 @@ public struct ParleyRequest: Sendable {
     /// Whether the method is neither `GET` nor `HEAD`.
     public var isWrite: Bool { method != "GET" && method != "HEAD" }
 
+    func hasHeader(_ name: String) -> Bool { headers.contains { $0.name == name } }
+
     /// The request target: the path and the encoded query.
     public var target: String {
         var text = path

@@ -113,11 +113,7 @@ extension ClusterClient {
         case .answered(let response):
             let problem = Problem(response)
             if problem.code == "grant_ended" { return .none }
-            if response.status >= 500 || response.status == 429 { return .open("\(endpoint): \(problem)") }
-            guard response.status < 400 || response.isRefusal else {
-                if problem.isTransient { return .open("\(endpoint): \(problem)") }
-                throw .unknownOutcome("\(endpoint): \(problem)", requestID: nil)
-            }
+            if let reason = try response.reasonToRepeat(at: endpoint) { return .open(reason) }
             throw .refused(problem)
         }
     }

@@ -77,3 +77,12 @@ public final class TokenSource: Sendable {
         return .found
     }
 }
+
+extension Endpoint {
+    /// Whether the problem is a rejected token that has been replaced, or may be soon. With `blocks`, waits
+    /// until that is certain.
+    func expectsNewToken(after problem: Problem, sent token: String?, blocks: Bool = false) -> Bool {
+        guard problem.status == 401, let token, let tokenSource else { return false }
+        return tokenSource.replacement(for: token, until: blocks ? nil : .now) != .none
+    }
+}

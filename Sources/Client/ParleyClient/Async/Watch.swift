@@ -62,7 +62,7 @@ extension AsyncParley {
                     }
                     return [snapshot]
                 } catch ClientError.refused(let problem) where problem.status == 410 {
-                    (snapshot, reader.position) = (Snapshot(), nil)
+                    (snapshot, reader.cursor) = (Snapshot(), WatchCursor(at: nil))
                     return []
                 }
             }

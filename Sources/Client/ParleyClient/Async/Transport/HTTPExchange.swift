@@ -7,15 +7,13 @@ final class HTTPExchange {
 
     private let id = TransferThread.shared.makeID()
     private var isComplete = false
-    /// The offset of the first line that has not been returned.
-    private var lineStart = 0
+    private var lines: LineDecoder = LineDecoder()
     /// The response so far. Its status is 0 until the head has arrived.
     private(set) var response: ParleyResponse
 
     init(_ request: ParleyRequest, to endpoint: Endpoint, files: ClientFiles) throws {
         try Task.checkCancellation()
-        var http = CurlRequest(request.method, endpoint.url + request.target, body: request.body)
-        http.headers = request.headers + endpoint.credentials
+        let http: CurlRequest = CurlRequest(request, to: endpoint)
         if let reason = PollingMultiHandle.validationError(in: http) { throw AsyncParley.UsageError(reason) }
         response = ParleyResponse(status: 0, headers: [], body: [], endpoint: endpoint)
         TransferThread.shared.submit(.start(http, files), for: id)
@@ -32,16 +30,11 @@ final class HTTPExchange {
     }
 
     /// Returns the next complete line; nil at the end of the response.
-    func readLine(idleTimeout: Duration) async throws -> [UInt8]? {
-        var searched = lineStart
+    func readLine(idleTimeout: Duration) async throws -> ChangeStream.Line? {
+        let endpoint: Endpoint = response.endpoint
         while true {
-            if let end = response.body[searched...].firstIndex(of: UInt8(ascii: "\n")) {
-                defer { lineStart = end + 1 }
-                return Array(response.body[lineStart..<end])
-            }
+            if let line = try lines.next(in: &response.body, from: endpoint) { return line }
             if isComplete { return nil }
-            response.body.removeFirst(lineStart)
-            (lineStart, searched) = (0, response.body.count)
             try await read(until: .now + idleTimeout)
         }
     }

@@ -42,7 +42,11 @@ final class LineStream {
             if exchange == nil { try await waitForLogin() }
             do {
                 guard let exchange else { return try await connect(request()) }
-                if let line = try await readLine(from: exchange) { return .line(line) }
+                if let line = try await exchange.readLine(idleTimeout: idleTimeout), !line.isLast {
+                    reconnection.succeeded()
+                    backoff = Backoff()
+                    return .line(line.json)
+                }
                 try await failOver("the node ended the stream")
             } catch let error as CurlError {
                 try await failOver(error.reason)
@@ -81,27 +85,6 @@ final class LineStream {
         endpoint.tokenSource?.markAccepted()
         reconnection.assumeConnected()
         return .connected(revision: exchange.response.integerHeader("parley-revision"))
-    }
-
-    private func readLine(from exchange: HTTPExchange) async throws -> JSONValue? {
-        while let bytes = try await exchange.readLine(idleTimeout: idleTimeout) {
-            if bytes.isEmpty { continue }
-            guard let line = try? JSONValue(parsing: bytes) else {
-                throw ClientError.malformed("a line is not valid JSON", endpoint)
-            }
-            if let error = line["error"] {
-                let status = Int(clamping: error.number("status") ?? 0)
-                throw ClientError.refused(
-                    Problem(
-                        ParleyResponse(
-                            status: status, headers: [], body: error.serialized(), endpoint: endpoint)))
-            }
-            if line["bye"] != nil { break }
-            reconnection.succeeded()
-            backoff = Backoff()
-            return line
-        }
-        return nil
     }
 
     private func failOver(_ reason: String) async throws {

@@ -61,7 +61,7 @@ final class RequestSender: Sendable {
         // A shorter attempt could time out, and turn a clear rejection into an unknown outcome.
         let lastStart = deadline - min(timeout / 10, .milliseconds(250))
         var limit = min(timeout / endpoints.count, .seconds(2))
-        var attempts = AttemptHistory(isWrite: request.isWrite, idempotencyKey: request.idempotencyKey)
+        var attempts = AttemptHistory(request, .untilDeadline)
         var backoff = Backoff()
         while true {
             let roundStart = ContinuousClock.now
@@ -69,7 +69,7 @@ final class RequestSender: Sendable {
                 // A node that asked for a pause is skipped, because another one may be able to serve.
                 guard attempts.notBefore(endpoint) <= .now else { continue }
                 var request = request
-                let key: String? = request.isWrite && !request.isIdempotent ? attempts.idempotencyKey : nil
+                let key: String? = attempts.idempotencyKey
                 if let key { request.headers.append(("Idempotency-Key", key)) }
                 do {
                     try await endpoint.identity?.waitUntilReady(deadline: deadline)
@@ -84,7 +84,11 @@ final class RequestSender: Sendable {
                     : min(attemptTimeout ?? limit, remaining)
                 let result = try await attempt(
                     request, at: endpoint.with(token: token), share, wait, deadline)
-                if var response = try attempts.record(result, at: endpoint, token: token) {
+                let response: ParleyResponse? = try attempts.record(result, at: endpoint) {
+                    endpoint.expectsNewToken(after: $0, sent: token)
+                }
+                if var response {
+                    if response.status < 400 { endpoint.tokenSource?.markAccepted() }
                     preferred.store(configuration.endpoints.firstIndex(of: endpoint) ?? 0, ordering: .relaxed)
                     response.idempotencyKey = key
                     return response

@@ -33,8 +33,7 @@ public final class ChangeStream {
     private let baseRequest: ParleyRequest
     /// Whether the stream reports a lock's states, always starting with the current one.
     private let watchesLockState: Bool
-    /// The first change not yet delivered; nil while the stream must start with a snapshot.
-    private var next: WatchPosition?
+    private var cursor: WatchCursor = WatchCursor(at: nil)
     /// The `wait` parameter of the next request. A node counts as failed if its response has not ended after
     /// this time plus `timeout`.
     private var waitTime = ChangeStream.shortWait
@@ -62,7 +61,7 @@ public final class ChangeStream {
         self.endpoints = endpoints
         self.timeout = timeout
         baseRequest = ParleyRequest("GET", "/watch", query: query)
-        next = position
+        cursor = WatchCursor(at: position)
         if position == nil { waitTime = Self.snapshotWait }
         watchesLockState = false
     }
@@ -116,19 +115,17 @@ public final class ChangeStream {
             case .stopped: return
             case .completed: break
             case .failed(let reason): if try reconnection.failed(reason) { pause() }
-            case .rejected(let problem) where problem.isTransient:
+            case .rejected(let problem):
+                guard
+                    problem.isTransient || endpoint.expectsNewToken(after: problem, sent: token, blocks: true)
+                else { throw .refused(problem) }
+                // An identity's tokens expire routinely.
+                if problem.status == 401, wasAccepted, endpoint.identity != nil { continue }
                 let hasTriedAll = try reconnection.failed("\(problem)")
                 if problem.status == 429, let delay = problem.retryAfter {
                     RetryPolicy.sleep(until: .now + .nanoseconds(min(delay, timeout).nanoseconds))
                 }
                 if hasTriedAll { pause() }
-            case .rejected(let problem):
-                guard problem.status == 401, let token,
-                    endpoint.tokenSource?.replacement(for: token, until: nil) == .found
-                else { throw .refused(problem) }
-                // An identity's tokens expire routinely.
-                if wasAccepted, endpoint.identity != nil { continue }
-                if try reconnection.failed("\(problem)") { pause() }
             }
         }
     }
@@ -139,21 +136,19 @@ public final class ChangeStream {
     {
         var watchRequest = baseRequest
         watchRequest.query.append(("wait", "\(waitTime.milliseconds)ms"))
-        if !watchesLockState, next != .now {
-            watchRequest.query.append(next.map { ("from", "\($0)") } ?? ("snapshot", nil))
-        }
-        var request = CurlRequest("GET", endpoint.url + watchRequest.target)
-        request.headers += endpoint.credentials
+        if !watchesLockState { watchRequest.query += cursor.query }
+        var request = CurlRequest(watchRequest, to: endpoint)
         request.timeout = waitTime + min(timeout, Self.shortWait)
         var input: [UInt8] = []
+        var lines: LineDecoder = LineDecoder()
         var end: Result<RequestOutcome, ClientError>?
         var lastLine: ContinuousClock.Instant?
-        var first = next
+        var first = cursor
         var hasData = false
         // If data arrived but no complete snapshot or revision did, the request's `wait` parameter cut the
         // response short. Increase it for the next request.
         defer {
-            if next != first {
+            if cursor != first {
                 waitTime = Self.shortWait
             } else if hasData {
                 waitTime = min(waitTime * 4, Self.maxWait)
@@ -165,27 +160,20 @@ public final class ChangeStream {
                 input.append(contentsOf: chunk)
                 guard code == 200 else { return input.count < 1 << 20 }
                 wasAccepted = true
-                if next == .now, let position = WatchPosition(afterRevision: revision.flatMap { UInt64($0) })
-                {
-                    (next, first) = (position, position)
-                }
-                var start = 0
-                while end == nil, let lineEnd = input[start...].firstIndex(of: UInt8(ascii: "\n")) {
-                    let bytes = Array(input[start..<lineEnd])
-                    start = lineEnd + 1
-                    guard !bytes.isEmpty else { continue }
-                    guard let json = try? JSONValue(parsing: bytes) else {
-                        end = .failure(.malformed("a line is not valid JSON", endpoint))
-                        break
+                if cursor.connected(atRevision: revision.flatMap { UInt64($0) }) { first = cursor }
+                do throws(ClientError) {
+                    while end == nil, let line = try lines.next(in: &input, from: endpoint) {
+                        end = deliver(line, from: endpoint, to: body).map { .success($0) }
+                        lastLine = .now
+                        hasData = hasData || line.json["items"] != nil || line.json["events"] != nil
                     }
-                    end = handle(Line(bytes: bytes, json: json), from: endpoint, body)
-                    lastLine = .now
-                    hasData = hasData || json["items"] != nil || json["events"] != nil
+                } catch {
+                    end = .failure(error)
+                    if case .refused(let problem) = error { end = .success(.rejected(problem)) }
                 }
-                input.removeFirst(start)
                 // If `wait` was increased and a revision has now been completed, end this request and return
                 // to the short wait. A long wait delays the detection of an unresponsive node.
-                if end == nil, waitTime > Self.shortWait, next != first { end = .success(.completed) }
+                if end == nil, waitTime > Self.shortWait, cursor != first { end = .success(.completed) }
                 return end == nil && input.count < Self.lineLimit
             }
         } catch {
@@ -199,31 +187,19 @@ public final class ChangeStream {
         if response.status == 200 {
             return lastLine == nil ? .failed("the stream ended before the node sent any data") : .completed
         }
-        let fields = response.headers.map { (name: $0.name.lowercased(), value: $0.value) }
-        let rejection = ParleyResponse(
-            status: response.status, headers: fields, body: input, endpoint: endpoint)
+        var rejection: ParleyResponse = ParleyResponse(response, from: endpoint)
+        rejection.body = input
         return .rejected(Problem(rejection))
     }
 
-    /// Passes a line to `body`, unless the line is an error. Returns the request's outcome, or nil if the
-    /// request continues.
-    private func handle(
-        _ line: Line, from endpoint: Endpoint, _ body: (Line) -> Bool
-    ) -> Result<RequestOutcome, ClientError>? {
-        if let problem = line.json["error"] {
-            let status = Int(problem.number("status") ?? 0)
-            let response = ParleyResponse(
-                status: status, headers: [], body: problem.serialized(), endpoint: endpoint)
-            return .success(.rejected(Problem(response)))
-        }
+    /// Passes a line to `body`. Returns the request's outcome, or nil if the request continues.
+    private func deliver(_ line: Line, from endpoint: Endpoint, to body: (Line) -> Bool) -> RequestOutcome? {
         let wantsMore = body(line)
-        next = WatchPosition(after: line.json) ?? next
-        guard wantsMore else { return .success(.stopped) }
-        return line.json["bye"] == nil
-            ? nil
-            : .success(
-                .failed(
-                    endpoint.namespace == nil ? "the node is stopping" : "the replica is stopping or moving"))
+        cursor.advance(past: line.json)
+        guard wantsMore else { return .stopped }
+        guard line.isLast else { return nil }
+        return .failed(
+            endpoint.namespace == nil ? "the node is stopping" : "the replica is stopping or moving")
     }
 }
 

@@ -1,9 +1,9 @@
 import Glibc
 public import Primitives
 
-/// Decides whether to resend a rejected request, and waits until the retry is due. A 401 is retried when a
-/// new token is available. A 429, or a 503 from an overloaded server, is retried after its `Retry-After`.
-/// A proxy's response does not prove that a write was not applied, so only an idempotent one is retried then.
+/// Makes the blocking client wait between the rounds of a request, if ``AttemptHistory`` allows another.
+/// A 401 is retried when a new token is available. A 429, or a 503 from an overloaded server, is retried
+/// after its `Retry-After`.
 struct RetryPolicy {
     enum Decision {
         case retry
@@ -75,7 +75,7 @@ struct RetryPolicy {
     /// Returns the request to send as a retry, with a long poll's `wait` reduced by the time already spent. A
     /// request with an idempotency key is returned unchanged, because its retry must be identical.
     func shortened(_ request: ParleyRequest) -> ParleyRequest {
-        guard !request.headers.contains(where: { $0.name == "Idempotency-Key" }),
+        guard !request.hasHeader("Idempotency-Key"),
             let index = request.query.firstIndex(where: { $0.name == "wait" }),
             let text = request.query[index].value, text.hasSuffix("ms"), let wait = Int64(text.dropLast(2)),
             wait > 0
