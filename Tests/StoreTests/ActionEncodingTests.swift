@@ -53,12 +53,6 @@ private func encoded(_ value: some BinaryCodable) -> [UInt8] {
     return writer.take()
 }
 
-private func encoded(_ command: CoordinationCommand) -> [UInt8] {
-    var writer = ByteWriter()
-    command.encode(into: &writer)
-    return writer.take()
-}
-
 private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
     var reader = ByteReader(bytes)
     guard let command = try? CoordinationCommand(reading: &reader), (try? reader.expectEnd()) != nil

@@ -21,6 +21,7 @@ package struct AccessTransaction: AccessAction, AuthorizedAction {
                 || action is DeleteRateLimits
         }
 
+        // Not `fields`: a nested transaction must be rejected by its code, before its decoder recurses.
         package func encode(into writer: inout ByteWriter) {
             condition.encode(into: &writer)
             AnyAction(action).encode(into: &writer)

@@ -20,7 +20,7 @@ private enum AccessUpdate: BinaryCodable {
         case .user(let user): writer.tagged(2, user)
         case .token(let token): writer.tagged(3, token)
         case .limits(let limits): writer.tagged(4, limits)
-        case .removal(let kind, let name): writer.tagged(5, kind.rawValue, name)
+        case .removal(let kind, let name): writer.tagged(5, kind, name)
         case .revokedLogins(let user, let logins): writer.tagged(6, user, logins)
         case .removedUser(let user, let removal): writer.tagged(200, user, removal)
         }
@@ -32,9 +32,7 @@ private enum AccessUpdate: BinaryCodable {
         case 2: self = .user(try reader.next())
         case 3: self = .token(try reader.next())
         case 4: self = .limits(try reader.next())
-        case 5:
-            guard let kind = RowKind(rawValue: try reader.byte()) else { throw .malformed }
-            self = .removal(kind, try reader.next())
+        case 5: self = .removal(try reader.next(), try reader.next())
         case 6: self = .revokedLogins(try reader.next(), try reader.next())
         case 200: self = .removedUser(try reader.next(), try reader.next())
         default: throw .malformed

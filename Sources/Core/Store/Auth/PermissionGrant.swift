@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 // Permissions, resource kinds, and the grants that combine them with resource names.
 
@@ -224,36 +224,33 @@ public struct Grant: Sendable, Hashable {
     }
 }
 
-extension Grant: BinaryCodable {
+extension PermissionSet: BinaryCodable {}
+
+extension Grant: FieldCodable {
     /// Precedes the name of a namespace. Other grants begin with 0 or 1, which says whether a kind follows.
     private static let namespaceTag: UInt8 = 2
     /// Precedes a range of keys and the permissions on it.
     private static let rangeTag: UInt8 = 3
 
-    package func encode(into writer: inout ByteWriter) {
-        if let namespace { writer.tagged(Self.namespaceTag, namespace) }
-        guard !isRange else { return writer.tagged(Self.rangeTag, names, permissions.rawValue) }
-        writer.values(kind, name, isPrefix, permissions.rawValue, isDenial)
-    }
+    package init() { self.init([], to: nil) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        var tag = try reader.byte()
-        let namespace: String? = tag == Self.namespaceTag ? try reader.string() : nil
-        if namespace != nil { tag = try reader.byte() }
-        guard tag != Self.rangeTag else {
-            let range = try KeyRange(reading: &reader)
-            self.init(PermissionSet(rawValue: try reader.byte()), toKeys: range)
-            self.namespace = namespace
-            return
+    // The fields pass through an initializer, which derives the others from them.
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        var (namespace, permissions) = (namespace, permissions)
+        var hasNamespace: Bool = namespace != nil
+        try f.marker(Self.namespaceTag, &hasNamespace)
+        try f.hidden(&namespace, if: hasNamespace)
+        try f.marker(Self.rangeTag, &isRange)
+        if isRange {
+            try f.hidden(&names, &permissions)
+            self = Grant(permissions, toKeys: names)
+        } else {
+            var (kind, name, isPrefix, isDenial) = (kind, name, isPrefix, isDenial)
+            try f.hidden(&kind, &name, &isPrefix)
+            try f.hidden(&permissions, &isDenial)
+            try f.check(name.count <= Limits.keyBytes && (kind != nil || name.isEmpty && isPrefix))
+            self = Grant(permissions, to: kind, name: name, isPrefix: isPrefix, isDenial: isDenial)
         }
-        guard tag <= 1 else { throw .malformed }
-        let kind: ResourceKind? = tag == 1 ? try ResourceKind(reading: &reader) : nil
-        let name: [UInt8] = try reader.next()
-        let (isPrefix, permissions): (Bool, UInt8) = (try reader.next(), try reader.next())
-        guard name.count <= Limits.keyBytes, kind != nil || name.isEmpty && isPrefix else { throw .malformed }
-        self.init(
-            PermissionSet(rawValue: permissions), to: kind, name: name, isPrefix: isPrefix,
-            isDenial: try reader.next())
         self.namespace = namespace
     }
 }

@@ -111,10 +111,10 @@ extension LeaseChoice: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .existing(try reader.string())
+        case 1: self = .existing(try reader.next())
         case 2: self = .current
         case 3:
-            let milliseconds = try reader.signed()
+            let milliseconds: Int64 = try reader.next()
             guard milliseconds > 0 else { throw .malformed }
             self = .dedicated(milliseconds: milliseconds)
         default: throw .malformed
@@ -172,6 +172,7 @@ extension Operation {
         }
     }
 
+    // Not `tagged`: every put passes through here, and `CommandView` reads it back without copying.
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .put(let key, let value, let condition, let returnPrevious):

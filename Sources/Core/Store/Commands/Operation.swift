@@ -82,17 +82,17 @@ public enum LeaseChoice: Sendable, Equatable {
 /// The result of a put.
 public struct PutOutcome: Sendable, Equatable {
     /// The revision of the write.
-    public let revision: Revision
+    public internal(set) var revision: Revision
     /// The revision at which the key was created.
-    public let createRevision: Revision
+    public internal(set) var createRevision: Revision
     /// The number of writes to the key since it was created.
-    public let version: UInt64
+    public internal(set) var version: UInt64
     /// Whether the key did not exist before.
     public var created: Bool { version == 1 }
     /// The key's previous version, if the request asked for it.
-    public let previous: Item?
+    public internal(set) var previous: Item?
     /// The lease that the key is attached to.
-    public let lease: String?
+    public internal(set) var lease: String?
 
     /// Creates an outcome.
     public init(

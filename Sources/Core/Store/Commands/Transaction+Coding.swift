@@ -9,6 +9,8 @@ import Primitives
 //                key and id, id (sized), or fence
 //   step:        kind (1 put, 2 delete, 3 delete range, 4 increment, 5 get, 6 list, 7 transaction,
 //                8 enqueue, 9 acknowledge, 10 put with a lease, 11 topic, 12 participant), fields
+//
+// It does not use `fields`: like a put, a transaction is read in place. All its levels share one budget.
 
 /// The steps, conditions and nesting depth still allowed while a transaction is decoded.
 private struct Budget {

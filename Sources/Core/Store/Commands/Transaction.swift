@@ -173,11 +173,11 @@ extension KeyRange {
 /// The result of a transaction.
 public struct TransactionOutcome: Sendable, Equatable {
     /// Whether all conditions held.
-    public let succeeded: Bool
+    public internal(set) var succeeded: Bool
     /// The results of the executed steps, in order. Empty if no branch was executed.
-    public let results: [Result]
+    public internal(set) var results: [Result]
     /// The conditions that did not hold.
-    public let failed: [FailedCondition]
+    public internal(set) var failed: [FailedCondition]
 
     /// The result of one step.
     public indirect enum Result: Sendable, Equatable {

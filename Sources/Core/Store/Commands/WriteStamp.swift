@@ -18,6 +18,7 @@ package struct WriteStamp: Sendable, Equatable {
         self.copy = copy
     }
 
+    // Not `fields`: a stamp is part of every relayed put, which `CommandView` reads in place.
     package func encode(into writer: inout ByteWriter) {
         writer.fixed(session)
         writer.fixed(sequence)

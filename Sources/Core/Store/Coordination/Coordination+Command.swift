@@ -27,74 +27,59 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
     case announce(Announcement)
     /// Applies a command only if a setting is as the client expects. Cannot be nested.
     case conditional(SettingCondition, CoordinationCommand)
+}
 
-    private enum Family: UInt8 {
-        case timers = 1
-        case abandon = 3
-        case history = 50
-        case agree = 51
-        case cancel = 4
-        case announce = 7
-        case stampedAnnounce = 9
-        case conditional = 49
-    }
-
+extension CoordinationCommand: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .timers(let command):
-            writer.byte(Family.timers.rawValue)
-            command.encode(into: &writer)
-        case .abandon(let request):
-            writer.byte(Family.abandon.rawValue)
-            writer.fixed(request.high)
-            writer.fixed(request.low)
-        case .history(let command):
-            writer.byte(Family.history.rawValue)
-            command.encode(into: &writer)
-        case .agree(let level):
-            writer.byte(Family.agree.rawValue)
-            level.encode(into: &writer)
-        case .cancel(.id(let request)):
-            writer.byte(Family.cancel.rawValue)
-            writer.byte(1)
-            writer.fixed(request.high)
-            writer.fixed(request.low)
-        case .cancel(.key(let key, let principal)):
-            writer.byte(Family.cancel.rawValue)
-            writer.byte(2)
-            writer.string(key)
-            writer.string(principal)
+        case .timers(let command): writer.tagged(1, command)
+        case .abandon(let request): writer.tagged(3, request)
+        case .cancel(let request): writer.tagged(4, request)
+        case .announce(let announcement) where announcement.context.isEmpty: writer.tagged(7, announcement)
+        case .announce(let announcement): writer.tagged(9, announcement, announcement.context)
+        case .conditional(let condition, let command): writer.tagged(49, condition, command)
+        case .history(let command): writer.tagged(50, command)
+        case .agree(let level): writer.tagged(51, level)
         case .act(let action): action.encode(into: &writer)
-        case .announce(let announcement):
-            writer.byte((announcement.context.isEmpty ? Family.announce : .stampedAnnounce).rawValue)
-            announcement.encode(into: &writer)
-        case .conditional(let condition, let command):
-            writer.tagged(Family.conditional.rawValue, condition)
-            command.encode(into: &writer)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let family = try reader.byte()
-        switch Family(rawValue: family) {
-        case .timers: self = .timers(try TimerCommand(reading: &reader))
-        case .abandon:
-            self = .abandon(try RequestID(reading: &reader))
-        case .history: self = .history(try HistoryCommand(reading: &reader))
-        case .agree: self = .agree(try FormatLevel(reading: &reader))
-        case .cancel:
-            switch try reader.byte() {
-            case 1: self = .cancel(.id(try RequestID(reading: &reader)))
-            case 2: self = .cancel(.key(try reader.string(), principal: try reader.string()))
-            default: throw .malformed
-            }
-        case .announce: self = .announce(try Announcement(reading: &reader, hasContext: false))
-        case .stampedAnnounce: self = .announce(try Announcement(reading: &reader, hasContext: true))
-        case .conditional:
+        let family: UInt8 = try reader.byte()
+        switch family {
+        case 1: self = .timers(try reader.next())
+        case 3: self = .abandon(try reader.next())
+        case 4: self = .cancel(try reader.next())
+        case 7: self = .announce(try reader.next())
+        case 9:
+            var announcement: Announcement = try reader.next()
+            announcement.context = try reader.next()
+            guard 1...Limits.messageContextBytes ~= announcement.context.count else { throw .malformed }
+            self = .announce(announcement)
+        case 49:
             let condition: SettingCondition = try reader.next()
             guard reader.rest.first != family else { throw .malformed }
-            self = .conditional(condition, try CoordinationCommand(reading: &reader))
-        case nil: self = .act(try AnyAction(family: family, reading: &reader))
+            self = .conditional(condition, try reader.next())
+        case 50: self = .history(try reader.next())
+        case 51: self = .agree(try reader.next())
+        default: self = .act(try AnyAction(family: family, reading: &reader))
+        }
+    }
+}
+
+extension RequestReference: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .id(let request): writer.tagged(1, request)
+        case .key(let key, let principal): writer.tagged(2, key, principal)
+        }
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        switch try reader.byte() {
+        case 1: self = .id(try reader.next())
+        case 2: self = .key(try reader.next(), principal: try reader.next())
+        default: throw .malformed
         }
     }
 }
@@ -253,45 +238,26 @@ extension Keyspace {
 extension TimerCommand: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .fire(let term, let numbers):
-            writer.byte(1)
-            writer.counter(term)
-            writer.varint(UInt64(numbers.count))
-            for number in numbers { writer.varint(number) }
-        case .elapsed(let term, let remaining):
-            writer.byte(2)
-            writer.counter(term)
-            writer.varint(UInt64(remaining.count))
-            for remaining in remaining {
-                writer.varint(remaining.number)
-                writer.signed(remaining.milliseconds)
-            }
-        case .rewind(let term, let time): writer.tagged(3, term, time.milliseconds)
+        case .fire(let term, let numbers): writer.tagged(1, term, numbers)
+        case .elapsed(let term, let remaining): writer.tagged(2, term, remaining)
+        case .rewind(let term, let time): writer.tagged(3, term, time)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let kind = try reader.byte()
-        let term: Term = try reader.counter()
-        if kind == 3 {
-            self = .rewind(term: term, to: WallTime(milliseconds: try reader.signed()))
-            return
-        }
-        let count = try reader.count()
-        guard count <= Self.maxTimers else { throw .malformed }
-        switch kind {
-        case 1:
-            var numbers: [UInt64] = []
-            for _ in 0..<count { numbers.append(try reader.varint()) }
-            self = .fire(term: term, numbers)
-        case 2:
-            var remaining: [RemainingTime] = []
-            for _ in 0..<count {
-                remaining.append(
-                    RemainingTime(number: try reader.varint(), milliseconds: try reader.signed()))
-            }
-            self = .elapsed(term: term, remaining)
+        switch try reader.byte() {
+        case 1: self = .fire(term: try reader.next(), try reader.next(upTo: Self.maxTimers))
+        case 2: self = .elapsed(term: try reader.next(), try reader.next(upTo: Self.maxTimers))
+        case 3: self = .rewind(term: try reader.next(), to: try reader.next())
         default: throw .malformed
         }
+    }
+}
+
+extension TimerCommand.RemainingTime: FieldCodable {
+    package init() { self.init(number: 0, milliseconds: 0) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&number, &milliseconds)
     }
 }

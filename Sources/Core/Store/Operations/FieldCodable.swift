@@ -25,6 +25,9 @@ package protocol FieldVisitor {
     mutating func hidden<Value: BinaryCodable>(_ value: inout Value) throws(Failure)
     /// Visits a stored `traceparent`, which is no parameter. The next field must be an optional.
     mutating func traceparent(_ value: inout String?) throws(Failure)
+    /// Visits a flag that is encoded as the byte `tag` if it is set, and not at all otherwise. The next field
+    /// must never begin with that byte.
+    mutating func marker(_ tag: UInt8, _ isSet: inout Bool) throws(Failure)
     /// Checks a condition that may involve several fields. If it does not hold, a decoder rejects the field
     /// `name` with `reason`.
     mutating func check(_ holds: Bool, _ name: String, _ reason: String) throws(Failure)
@@ -40,24 +43,26 @@ extension FieldVisitor {
     }
 
     package mutating func traceparent(_: inout String?) throws(Failure) {}
+    package mutating func marker(_: UInt8, _: inout Bool) throws(Failure) {}
     package func continues(if isNeeded: Bool) -> Bool { isNeeded }
 
     /// Checks a condition on fields that are only in the binary encoding.
     mutating func check(_ holds: Bool) throws(Failure) { try check(holds, "", "is malformed") }
 
-    mutating func hidden(_ a: inout some BinaryCodable, _ b: inout some BinaryCodable) throws(Failure) {
+    package mutating func hidden(_ a: inout some BinaryCodable, _ b: inout some BinaryCodable) throws(Failure)
+    {
         try hidden(&a)
         try hidden(&b)
     }
 
-    mutating func hidden(
+    package mutating func hidden(
         _ a: inout some BinaryCodable, _ b: inout some BinaryCodable, _ c: inout some BinaryCodable
     ) throws(Failure) {
         try hidden(&a, &b)
         try hidden(&c)
     }
 
-    mutating func hidden(
+    package mutating func hidden(
         _ a: inout some BinaryCodable, _ b: inout some BinaryCodable, _ c: inout some BinaryCodable,
         _ d: inout some BinaryCodable
     ) throws(Failure) {
@@ -128,6 +133,9 @@ package struct FieldRule: Sendable, Equatable {
 }
 
 /// A value with a binary encoding.
+///
+/// A struct declares its layout with ``FieldCodable``. An enum writes each case with `tagged` and reads it
+/// with `next`. Only single values, containers and the paths of keys call the writer and reader themselves.
 package protocol BinaryCodable: Sendable {
     func encode(into writer: inout ByteWriter)
     init(reading reader: inout ByteReader) throws(ByteReaderError)
@@ -203,6 +211,8 @@ extension ByteWriter: FieldVisitor {
 
     package mutating func hidden(_ value: inout some BinaryCodable) { value.encode(into: &self) }
 
+    package mutating func marker(_ tag: UInt8, _ isSet: inout Bool) { if isSet { byte(tag) } }
+
     package mutating func check(_: Bool, _: String, _: String) {}
 }
 
@@ -237,50 +247,14 @@ extension ByteReader: FieldVisitor {
         value = try Value(reading: &self)
     }
 
+    package mutating func marker(_ tag: UInt8, _ isSet: inout Bool) throws(ByteReaderError) {
+        isSet = rest.first == tag
+        if isSet { _ = try byte() }
+    }
+
     package mutating func check(
         _ holds: Bool, _: String, _: String
     ) throws(ByteReaderError) {
         guard holds else { throw .malformed }
-    }
-}
-
-extension FieldVisitor {
-    /// Visits a flag, and a field that a later format level has added. A second bit in the flag's byte marks
-    /// the field as present, so the encoding is unchanged while the field has its default value.
-    mutating func hidden<Value: BinaryCodable & Equatable>(
-        _ flag: inout Bool, extendedBy value: inout Value, unless absent: Value
-    ) throws(Failure) {
-        var unused: Bool = false
-        try hidden(&flag, extendedBy: &value, unless: absent, and: &unused, unless: false)
-        try check(!unused, "", "has unknown flags")
-    }
-
-    /// The same for an optional text, whose encoding begins with such a flag.
-    mutating func hidden<Value: BinaryCodable & Equatable>(
-        _ text: inout String?, extendedBy value: inout Value, unless absent: Value
-    ) throws(Failure) {
-        var isPresent: Bool = text != nil
-        var content: String = text ?? ""
-        try hidden(&isPresent, extendedBy: &value, unless: absent)
-        if isPresent { try hidden(&content) }
-        text = isPresent ? content : nil
-    }
-
-    /// The same for a flag with a further field, which a third bit marks.
-    mutating func hidden<First: BinaryCodable & Equatable, Second: BinaryCodable & Equatable>(
-        _ flag: inout Bool, extendedBy first: inout First, unless absentFirst: First,
-        and second: inout Second, unless absentSecond: Second
-    ) throws(Failure) {
-        let flagBit: UInt8 = 1
-        let firstBit: UInt8 = 2
-        let secondBit: UInt8 = 4
-        var bits: UInt8 = flag ? flagBit : 0
-        if first != absentFirst { bits |= firstBit }
-        if second != absentSecond { bits |= secondBit }
-        try hidden(&bits)
-        try check(bits <= flagBit | firstBit | secondBit, "", "has unknown flags")
-        flag = bits & flagBit != 0
-        if bits & firstBit != 0 { try hidden(&first) }
-        if bits & secondBit != 0 { try hidden(&second) }
     }
 }

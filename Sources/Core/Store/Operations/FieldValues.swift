@@ -30,6 +30,15 @@ extension UInt64: FieldValue {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self = try reader.varint() }
 }
 
+/// A hash, which is shorter as eight bytes than as a varint.
+package struct FixedUInt64: BinaryCodable {
+    package let value: UInt64
+
+    package init(_ value: UInt64) { self.value = value }
+    package func encode(into writer: inout ByteWriter) { writer.fixed(value) }
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) { value = try reader.fixed() }
+}
+
 /// `Int` fields are counts and must not be negative.
 extension Int: FieldValue {
     package func encode(into writer: inout ByteWriter) { writer.varint(UInt64(self)) }
@@ -154,6 +163,15 @@ extension RequestID: BinaryCodable {
     }
 }
 
+extension RowKind: BinaryCodable {}
+
+extension RowKey: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.sized(bytes) }
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        self.init(bytes: [UInt8](try reader.sized()))
+    }
+}
+
 /// A value, such as a message id, that is text in the API but is stored as one or two numbers.
 package protocol TextValue: FieldValue, CustomStringConvertible {
     init?(_ text: String)
@@ -197,7 +215,7 @@ extension BinaryCodable where Self: RawRepresentable<UInt8> {
 
 extension ByteWriter {
     /// Writes an enum case's tag followed by its associated values.
-    mutating func tagged<each Value: BinaryCodable>(_ number: UInt8, _ values: repeat each Value) {
+    package mutating func tagged<each Value: BinaryCodable>(_ number: UInt8, _ values: repeat each Value) {
         byte(number)
         repeat (each values).encode(into: &self)
     }
@@ -210,22 +228,21 @@ extension ByteWriter {
 
 extension ByteReader {
     /// Reads the next value of the inferred type.
-    mutating func next<Value: BinaryCodable>() throws(ByteReaderError) -> Value { try Value(reading: &self) }
-}
+    package mutating func next<Value: BinaryCodable>() throws(ByteReaderError) -> Value {
+        try Value(reading: &self)
+    }
 
-extension ByteReader {
+    /// Reads an array, and rejects one of more than `maxCount` elements before it reads any.
+    mutating func next<Element: BinaryCodable>(upTo maxCount: Int) throws(ByteReaderError) -> [Element] {
+        var ahead: ByteReader = self
+        guard try ahead.count() <= maxCount else { throw .malformed }
+        return try next()
+    }
+
     /// Reads and validates a resource name.
     mutating func name() throws(ByteReaderError) -> String {
         let name = try string()
         guard Limits.isValidName(name) else { throw .malformed }
         return name
-    }
-
-    /// Reads a duration in milliseconds, and rejects it if it is below `minimum` or above the maximum for
-    /// queues and barriers.
-    mutating func milliseconds(from minimum: Int64) throws(ByteReaderError) -> Int64 {
-        let milliseconds = try signed()
-        guard minimum...Limits.queueMilliseconds ~= milliseconds else { throw .malformed }
-        return milliseconds
     }
 }

@@ -171,6 +171,7 @@ extension ByteReader {
     }
 }
 
+// Not `fields`: the ranges of a transaction share the memory of a repeated key.
 extension KeyRange: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         if let key = onlyKey {
@@ -199,38 +200,30 @@ extension KeyRange: BinaryCodable {
     }
 }
 
-extension RangeRead: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        range.encode(into: &writer)
-        revision.encode(into: &writer)
-        limit.map { Int64($0) }.encode(into: &writer)
-        writer.byte(sortTarget.rawValue)
-        writer.bool(isDescending)
-        writer.bool(omitsValues)
-        writer.bool(countsOnly)
-        writer.signed(minModRevision)
-        writer.signed(maxModRevision)
-        writer.signed(minCreateRevision)
-        writer.signed(maxCreateRevision)
+extension RangeRead: FieldCodable {
+    package init() { self.init(KeyRange(start: [], end: nil)) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&range)
+        try optionFields(&f)
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        var lastKey: [UInt8] = []
-        try self.init(&reader, &lastKey)
+    private mutating func optionFields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        var signedLimit: Int64? = limit.map { Int64($0) }
+        try f.hidden(&revision, &signedLimit)
+        try f.check(signedLimit ?? 1 > 0)
+        limit = signedLimit.map { Int($0) }
+        try f.hidden(&sortTarget, &isDescending, &omitsValues, &countsOnly)
+        try f.hidden(&minModRevision, &maxModRevision, &minCreateRevision, &maxCreateRevision)
     }
 
     init(_ reader: inout ByteReader, _ lastKey: inout [UInt8]) throws(ByteReaderError) {
-        range = try KeyRange(&reader, &lastKey)
-        revision = try reader.next()
-        limit = try Int64?(reading: &reader).map { Int($0) }
-        guard limit ?? 1 > 0 else { throw .malformed }
-        (sortTarget, isDescending) = (try reader.next(), try reader.bool())
-        (omitsValues, countsOnly) = (try reader.bool(), try reader.bool())
-        (minModRevision, maxModRevision) = (try reader.signed(), try reader.signed())
-        (minCreateRevision, maxCreateRevision) = (try reader.signed(), try reader.signed())
+        self.init(try KeyRange(&reader, &lastKey))
+        try optionFields(&reader)
     }
 }
 
+// Not `fields`: a row is a key's record, which is immutable.
 extension Row: Equatable, BinaryCodable {
     /// Compares the contents of two versions.
     public static func == (a: Row, b: Row) -> Bool { a.item == b.item }

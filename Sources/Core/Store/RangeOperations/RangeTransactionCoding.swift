@@ -1,4 +1,5 @@
-// The binary encoding of range transactions and their results.
+// The binary encoding of range transactions and their results. It does not use `fields`: etcd's puts take
+// this path, and the decoders carry a depth, a budget and the last key through all levels.
 
 package import Primitives
 

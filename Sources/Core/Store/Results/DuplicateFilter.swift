@@ -96,6 +96,7 @@ struct DuplicateFilter: Sendable, Equatable {
 
 // MARK: - Binary encoding
 
+// Not `fields`: like the other containers of a checkpoint, the filter is read in place.
 extension DuplicateFilter {
     /// Writes nothing while the filter is unused, so that earlier releases can read the checkpoint.
     func encode(into writer: inout ByteWriter) {

@@ -38,7 +38,7 @@ public struct IdempotencyKey: Sendable, Equatable {
 }
 
 /// The stored record of a request with an idempotency key.
-struct IdempotencyRecord: BinaryCodable {
+struct IdempotencyRecord: FieldCodable {
     var fingerprint: UInt64
     /// The id of the original request that used the idempotency key.
     var request: RequestID
@@ -57,24 +57,16 @@ struct IdempotencyRecord: BinaryCodable {
         self.outcome = outcome
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        fingerprint = try reader.fixed()
-        request = try RequestID(reading: &reader)
-        index = try reader.counter()
-        term = try reader.counter()
-        revision = try reader.counter()
-        outcome = try reader.next()
+    init() {
+        (fingerprint, request) = (0, RequestID(high: 0, low: 0))
+        (index, term, revision) = (.zero, .zero, .zero)
     }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.fixed(fingerprint)
-        writer.fixed(request.high)
-        writer.fixed(request.low)
-        writer.counter(index)
-        writer.counter(term)
-        writer.counter(revision)
-        writer.bool(outcome != nil)
-        outcome?.encode(into: &writer)
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        var hash: FixedUInt64 = FixedUInt64(fingerprint)
+        try f.hidden(&hash, &request)
+        try f.hidden(&index, &term, &revision, &outcome)
+        fingerprint = hash.value
     }
 
     var record: RequestRecord {

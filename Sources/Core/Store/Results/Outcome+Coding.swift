@@ -8,16 +8,10 @@ package import Primitives
 extension Outcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .put(let put):
-            writer.tagged(1, put.revision, put.createRevision, put.version, put.previous, put.lease)
+        case .put(let put): writer.tagged(1, put)
         case .deleted(let count, let revision, let previous): writer.tagged(2, count, revision, previous)
         case .incremented(let value, let revision, let version): writer.tagged(3, value, revision, version)
-        case .batch(let results, let revision):
-            writer.byte(4)
-            writer.counter(revision)
-            writer.list(results) { result, writer in
-                if case .put(let revision) = result { writer.counter(revision) } else { writer.varint(0) }
-            }
+        case .batch(let results, let revision): writer.tagged(4, revision, results)
         case .compacted(let revision): writer.tagged(5, revision)
         case .transaction(let outcome, let revision): writer.tagged(6, revision, outcome)
         case .coordinated(let outcome): writer.tagged(7, outcome)
@@ -28,47 +22,49 @@ extension Outcome: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1:
-            self = .put(
-                PutOutcome(
-                    revision: try reader.counter(), createRevision: try reader.counter(),
-                    version: try reader.varint(),
-                    previous: try reader.next(),
-                    lease: try reader.next()))
+        case 1: self = .put(try reader.next())
         case 2:
             self = .deleted(
-                count: try reader.count(), revision: try reader.counter(),
-                previous: try reader.next())
+                count: try reader.next(), revision: try reader.next(), previous: try reader.next())
         case 3:
             self = .incremented(
-                value: try reader.signed(), revision: try reader.counter(), version: try reader.varint())
+                value: try reader.next(), revision: try reader.next(), version: try reader.next())
         case 4:
-            let revision: Revision = try reader.counter()
-            var results: [BatchResult] = []
-            for _ in 0..<(try reader.count()) {
-                let written: Revision = try reader.counter()
-                results.append(written == .zero ? .exists : .put(written))
-            }
-            self = .batch(results, revision: revision)
-        case 5: self = .compacted(try reader.counter())
+            let revision: Revision = try reader.next()
+            self = .batch(try reader.next(), revision: revision)
+        case 5: self = .compacted(try reader.next())
         case 6:
-            let revision: Revision = try reader.counter()
-            self = .transaction(try TransactionOutcome(reading: &reader), revision: revision)
-        case 7: self = .coordinated(try CoordinationOutcome(reading: &reader))
-        case 8: self = .rejected(try Rejection(reading: &reader))
+            let revision: Revision = try reader.next()
+            self = .transaction(try reader.next(), revision: revision)
+        case 7: self = .coordinated(try reader.next())
+        case 8: self = .rejected(try reader.next())
         default: throw .malformed
         }
     }
 }
 
-extension ByteWriter {
-    /// Writes a count followed by the values.
-    mutating func list<Value>(_ values: [Value], _ encode: (Value, inout ByteWriter) -> Void) {
-        varint(UInt64(values.count))
-        for value in values { encode(value, &self) }
+extension PutOutcome: FieldCodable {
+    package init() { self.init(revision: .zero, createRevision: .zero, version: 0) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&revision, &createRevision, &version)
+        try f.hidden(&previous, &lease)
     }
 }
 
+/// A result is a single revision, which is zero if the key exists.
+extension BatchResult: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        if case .put(let revision) = self { writer.counter(revision) } else { writer.varint(0) }
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        let revision: Revision = try reader.counter()
+        self = revision == .zero ? .exists : .put(revision)
+    }
+}
+
+// Not `fields`: an item is immutable, because it may share its value with the key's record.
 extension Item: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.values(key, value, createRevision, modRevision, version, lease)
@@ -82,39 +78,34 @@ extension Item: BinaryCodable {
     }
 }
 
-extension TransactionOutcome: BinaryCodable {
+extension TransactionOutcome: FieldCodable {
+    package init() { self.init(succeeded: false, results: []) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&succeeded, &failed, &results)
+    }
+}
+
+extension TransactionOutcome.Result: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.bool(succeeded)
-        writer.list(failed) { $0.encode(into: &$1) }
-        writer.list(results) { result, writer in
-            switch result {
-            case .wrote(let outcome): writer.tagged(1, outcome)
-            case .item(let item): writer.tagged(2, item)
-            case .items(let items, let more): writer.tagged(3, more, items)
-            case .transaction(let nested): writer.tagged(4, nested)
-            }
+        switch self {
+        case .wrote(let outcome): writer.tagged(1, outcome)
+        case .item(let item): writer.tagged(2, item)
+        case .items(let items, let more): writer.tagged(3, more, items)
+        case .transaction(let nested): writer.tagged(4, nested)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let succeeded = try reader.bool()
-        var failed: [FailedCondition] = []
-        for _ in 0..<(try reader.count()) { failed.append(try FailedCondition(reading: &reader)) }
-        var results: [Result] = []
-        for _ in 0..<(try reader.count()) {
-            switch try reader.byte() {
-            case 1: results.append(.wrote(try Outcome(reading: &reader)))
-            case 2: results.append(.item(try reader.next()))
-            case 3:
-                let more = try reader.bool()
-                var items: [Item] = []
-                for _ in 0..<(try reader.count()) { items.append(try Item(reading: &reader)) }
-                results.append(.items(items, more: more))
-            case 4: results.append(.transaction(try TransactionOutcome(reading: &reader)))
-            default: throw .malformed
-            }
+        switch try reader.byte() {
+        case 1: self = .wrote(try reader.next())
+        case 2: self = .item(try reader.next())
+        case 3:
+            let more: Bool = try reader.next()
+            self = .items(try reader.next(), more: more)
+        case 4: self = .transaction(try reader.next())
+        default: throw .malformed
         }
-        self.init(succeeded: succeeded, results: results, failed: failed)
     }
 }
 
@@ -129,9 +120,7 @@ extension FailedCondition: FieldCodable {
 extension Rejection: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .preconditionFailed(let current):
-            writer.byte(1)
-            writer.counter(current ?? .zero)
+        case .preconditionFailed(let current): writer.tagged(1, current ?? .zero)
         case .keyNotFound: writer.byte(2)
         case .notAnInteger: writer.byte(3)
         case .overflow: writer.byte(4)
@@ -149,21 +138,19 @@ extension Rejection: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
         case 1:
-            let current: Revision = try reader.counter()
+            let current: Revision = try reader.next()
             self = .preconditionFailed(current: current == .zero ? nil : current)
         case 2: self = .keyNotFound
         case 3: self = .notAnInteger
         case 4: self = .overflow
-        case 5: self = .compacted(compact: try reader.counter(), current: try reader.counter())
-        case 6: self = .futureRevision(current: try reader.counter())
-        case 7: self = .transaction(try TransactionRejection(reading: &reader))
-        case 8: self = .coordination(try CoordinationRejection(reading: &reader))
+        case 5: self = .compacted(compact: try reader.next(), current: try reader.next())
+        case 6: self = .futureRevision(current: try reader.next())
+        case 7: self = .transaction(try reader.next())
+        case 8: self = .coordination(try reader.next())
         case 9: self = .malformedCommand
         case 10: self = .cancelled
         case 11: self = .keyReused
-        case 12:
-            self = .fenceStale(
-                try Fence(reading: &reader), current: try reader.next())
+        case 12: self = .fenceStale(try reader.next(), current: try reader.next())
         default: throw .malformed
         }
     }
@@ -174,8 +161,7 @@ extension TransactionRejection: BinaryCodable {
         switch self {
         case .conditionsFailed(let failed): writer.tagged(1, failed)
         case .overlap(let key): writer.tagged(2, key)
-        case .step(let path, let rejection):
-            writer.tagged(3, path, rejection)
+        case .step(let path, let rejection): writer.tagged(3, path, rejection)
         case .readLimitExceeded: writer.byte(4)
         }
     }
@@ -237,12 +223,12 @@ extension CoordinationOutcome: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         let family = try reader.byte()
         switch family {
-        case 1: self = .timers(try reader.count())
-        case 3: self = .abandoned(try reader.bool())
-        case 4: self = .request(try RequestState(reading: &reader))
-        case 7: self = .announced(try reader.counter())
-        case 50: self = .historyBounds(try HistoryBounds(reading: &reader))
-        case 51: self = .agreedLevel(try FormatLevel(reading: &reader))
+        case 1: self = .timers(try reader.next())
+        case 3: self = .abandoned(try reader.next())
+        case 4: self = .request(try reader.next())
+        case 7: self = .announced(try reader.next())
+        case 50: self = .historyBounds(try reader.next())
+        case 51: self = .agreedLevel(try reader.next())
         default: self = try AnyResult(family: family, reading: &reader).value.outcome
         }
     }
@@ -251,8 +237,7 @@ extension CoordinationOutcome: BinaryCodable {
 extension RequestState: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .known(let record):
-            writer.tagged(1, record.id, record.index, record.term, record.revision, record.status.rawValue)
+        case .known(let record): writer.tagged(1, record)
         case .never: writer.byte(2)
         case .expired: writer.byte(3)
         case .unknown: writer.byte(4)
@@ -261,18 +246,26 @@ extension RequestState: BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1:
-            let id = try RequestID(reading: &reader)
-            let (index, term): (LogIndex, Term) = (try reader.counter(), try reader.counter())
-            let revision: Revision = try reader.counter()
-            guard let status = OutcomeStatus(rawValue: try reader.byte()) else { throw .malformed }
-            self = .known(
-                RequestRecord(id: id, index: index, term: term, revision: revision, status: status))
+        case 1: self = .known(try reader.next())
         case 2: self = .never
         case 3: self = .expired
         case 4: self = .unknown
         default: throw .malformed
         }
+    }
+}
+
+extension OutcomeStatus: BinaryCodable {}
+
+extension RequestRecord: FieldCodable {
+    package init() {
+        self.init(
+            id: RequestID(high: 0, low: 0), index: .zero, term: .zero, revision: .zero, status: .applied)
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id, &index, &term)
+        try f.hidden(&revision, &status)
     }
 }
 

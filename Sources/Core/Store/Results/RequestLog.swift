@@ -39,15 +39,15 @@ public enum OutcomeStatus: UInt8, Sendable {
 /// The log position and status of a request.
 public struct RequestRecord: Sendable, Equatable {
     /// The request's id.
-    public let id: RequestID
+    public internal(set) var id: RequestID
     /// The index of the log entry.
-    public let index: LogIndex
+    public internal(set) var index: LogIndex
     /// The entry's term.
-    public let term: Term
+    public internal(set) var term: Term
     /// The store's revision after the entry.
-    public let revision: Revision
+    public internal(set) var revision: Revision
     /// The category of the outcome.
-    public let status: OutcomeStatus
+    public internal(set) var status: OutcomeStatus
 }
 
 /// The most recent requests, in log order.
@@ -118,6 +118,7 @@ extension RequestID {
 
 // MARK: - Binary encoding
 
+// Not `fields`: a checkpoint stores each record as its difference from the one before.
 extension RequestLog {
     /// Writes the request log's checksum and `evictedUpTo` time, which precede its records in a checkpoint.
     func encodeHead(into writer: inout ByteWriter) {

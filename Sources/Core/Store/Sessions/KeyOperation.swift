@@ -64,6 +64,7 @@ package struct KeyOperationResults: ActionResult, FieldCodable {
 
         init(_ row: Row, hasValue: Bool = false) { (self.row, self.hasValue) = (row, hasValue) }
 
+        // Not `fields`: the attributes are part of the key's record, which is immutable.
         package func encode(into writer: inout ByteWriter) {
             writer.values(row, row.attributes.flags, row.attributes.lockIndex, hasValue)
         }

@@ -24,31 +24,23 @@ extension BarrierBreak.Cause: BinaryCodable {
 }
 
 /// An optional break cause. Nil is encoded as a zero byte.
-struct OptionalBreakCause: BinaryCodable {
+struct OptionalBreakCause: FieldCodable {
     var cause: BarrierBreak.Cause?
-    init(_ cause: BarrierBreak.Cause?) { self.cause = cause }
 
-    func encode(into writer: inout ByteWriter) {
-        if let cause { cause.encode(into: &writer) } else { writer.byte(0) }
-    }
-
-    init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        guard reader.rest.first == 0 else {
-            cause = try BarrierBreak.Cause(reading: &reader)
-            return
-        }
-        _ = try reader.byte()
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        var isAbsent: Bool = cause == nil
+        try f.marker(0, &isAbsent)
+        try f.hidden(&cause, if: !isAbsent)
     }
 }
 
 extension BarrierTimer {
     /// Reads the fields after the timer's code.
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
-        let name = try reader.string()
         switch code {
         case 30:
-            self = .wait(barrier: name, generation: try reader.varint(), member: try reader.string())
-        case 31: self = .expire(barrier: name)
+            self = .wait(barrier: try reader.next(), generation: try reader.next(), member: try reader.next())
+        case 31: self = .expire(barrier: try reader.next())
         default: throw .malformed
         }
     }

@@ -149,7 +149,7 @@ package struct Barrier: FieldCodable, Equatable {
         try f.hidden(&released)
         try f.hidden(&releasedParties)
         try f.hidden(&left)
-        var storedCause = OptionalBreakCause(broken)
+        var storedCause = OptionalBreakCause(cause: broken)
         try f.hidden(&storedCause)
         broken = storedCause.cause
         try f.hidden(&createdAt)

@@ -7,57 +7,47 @@ extension JobID: BinaryCodable {
     package func encode(into writer: inout ByteWriter) { writer.varint(number) }
 }
 
-extension SplitRange: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let (lower, upper) = (try reader.signed(), try reader.signed())
-        guard let range = Self(from: lower, to: upper, size: try reader.varint()) else { throw .malformed }
-        self = range
-    }
+extension SplitRange: FieldCodable {
+    package init() { (lower, upper, size) = (0, 1, 1) }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(lower, upper, size)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&lower, &upper, &size)
+        try f.check(SplitRange(from: lower, to: upper, size: size) != nil)
     }
 }
 
 extension Combination: StringEnumValue {}
 extension ResultKind: StringEnumValue {}
 
-extension NewJob: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        switch try reader.byte() {
-        case 1: parts = .range(try SplitRange(reading: &reader))
-        case 2:
-            var (list, byteCount): ([[UInt8]], Int) = ([], 0)
-            for _ in 0..<(try reader.count()) {
-                list.append([UInt8](try reader.sized()))
-                byteCount += list[list.count - 1].count
-                guard list.count <= Limits.jobParts, byteCount <= Limits.jobPayloadBytes else {
-                    throw .malformed
-                }
-            }
-            parts = .list(list)
-        default: throw .malformed
-        }
-        combination = try Combination(reading: &reader)
-        quorum = try reader.next()
-        timeout = try reader.milliseconds(from: 1)
-        backupAfter = try reader.milliseconds(from: 1)
-        maximumAttempts = try reader.next()
-        guard 1...Limits.jobParts ~= parts.count, 1...parts.count ~= Int(quorum),
-            1...Limits.taskAttempts ~= maximumAttempts
-        else { throw .malformed }
-    }
+extension NewJob: FieldCodable {
+    package init() { self.init(.list([])) }
 
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&parts, &combination, &quorum)
+        try f.hidden(&timeout, &backupAfter, &maximumAttempts)
+        try f.check(quorum >= 1 && Int(quorum) <= parts.count && parts.count <= Limits.jobParts)
+        try f.check(Limits.isValidTimeout(timeout) && Limits.isValidTimeout(backupAfter))
+        try f.check(1...Limits.taskAttempts ~= maximumAttempts)
+    }
+}
+
+extension NewJob.Parts: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        switch parts {
+        switch self {
         case .range(let range): writer.tagged(1, range)
         case .list(let list): writer.tagged(2, list)
         }
-        writer.byte(combination.rawValue)
-        writer.varint(UInt64(quorum))
-        writer.signed(timeout)
-        writer.signed(backupAfter)
-        writer.varint(UInt64(maximumAttempts))
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        switch try reader.byte() {
+        case 1: self = .range(try reader.next())
+        case 2:
+            let list: [[UInt8]] = try reader.next(upTo: Limits.jobParts)
+            guard list.reduce(0, { $0 + $1.count }) <= Limits.jobPayloadBytes else { throw .malformed }
+            self = .list(list)
+        default: throw .malformed
+        }
     }
 }
 
@@ -84,9 +74,7 @@ extension JobRecord.Status: BinaryCodable {
         switch try reader.byte() {
         case 1: self = .running
         case 2: self = .completed
-        case 3:
-            self = .failed(
-                JobFailure(part: try reader.next(), isTimeout: try reader.next(), reason: try reader.next()))
+        case 3: self = .failed(try reader.next())
         case 4: self = .cancelled
         default: throw .malformed
         }
@@ -96,9 +84,17 @@ extension JobRecord.Status: BinaryCodable {
         switch self {
         case .running: writer.byte(1)
         case .completed: writer.byte(2)
-        case .failed(let failure): writer.tagged(3, failure.part, failure.isTimeout, failure.reason)
+        case .failed(let failure): writer.tagged(3, failure)
         case .cancelled: writer.byte(4)
         }
+    }
+}
+
+extension JobFailure: FieldCodable {
+    package init() { self.init(part: 0, isTimeout: false, reason: []) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&part, &isTimeout, &reason)
     }
 }
 
@@ -170,8 +166,8 @@ extension JobTimer {
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         switch code {
         case 100:
-            self = .claim(try reader.varint(), part: try reader.next(), token: try reader.varint())
-        case 101: self = .backup(try reader.varint())
+            self = .claim(try reader.next(), part: try reader.next(), token: try reader.next())
+        case 101: self = .backup(try reader.next())
         case 102: self = .tick
         case 103: self = .drop
         default: throw .malformed

@@ -32,11 +32,11 @@ public struct JobID: Hashable, Comparable, Sendable, CustomStringConvertible {
 /// A range of integers split into chunks of equal size. The last chunk may be smaller.
 public struct SplitRange: Sendable, Equatable {
     /// The inclusive lower bound.
-    public let lower: Int64
+    public internal(set) var lower: Int64
     /// The exclusive upper bound.
-    public let upper: Int64
+    public internal(set) var upper: Int64
     /// The number of integers per chunk.
-    public let size: UInt64
+    public internal(set) var size: UInt64
 
     /// Creates a range. Returns nil if it is empty or `size` is zero.
     public init?(from lower: Int64, to upper: Int64, size: UInt64) {
@@ -153,11 +153,11 @@ public struct NewJob: Sendable, Equatable {
 /// The reason that a job failed.
 public struct JobFailure: Sendable, Equatable {
     /// The part that failed.
-    public let part: UInt32
+    public internal(set) var part: UInt32
     /// True if the last attempt timed out, false if its worker reported a failure.
-    public let isTimeout: Bool
+    public internal(set) var isTimeout: Bool
     /// The reason that the worker gave.
-    public let reason: [UInt8]
+    public internal(set) var reason: [UInt8]
 }
 
 /// The stored state of a job. Its parts and their results have their own rows.

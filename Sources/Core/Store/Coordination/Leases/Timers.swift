@@ -47,7 +47,7 @@ enum TimerTarget: Equatable, Sendable {
 }
 
 /// A running timer.
-struct TimerRow: BinaryCodable, Equatable, Sendable {
+struct TimerRow: FieldCodable, Equatable, Sendable {
     var target: TimerTarget
     /// The full duration in milliseconds.
     var duration: Int64
@@ -61,43 +61,24 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         remaining = duration
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let code = try reader.byte()
-        switch code {
-        case 1: target = .lease(try reader.string())
-        case 2: target = .sweep(after: RowKey(bytes: [UInt8](try reader.sized())))
-        case 10: target = .lockWait(RowKey(bytes: [UInt8](try reader.sized())))
-        case 11: target = .lockDelay(RowKey(bytes: [UInt8](try reader.sized())))
-        case 180: target = .waiterLease(try reader.next())
-        case 170: target = .keyLockDelay(RowKey(bytes: [UInt8](try reader.sized())))
-        case 45: target = .restoreDelay(RowKey(bytes: [UInt8](try reader.sized())))
-        case 135: target = .deletedLocks(RowKey(bytes: [UInt8](try reader.sized())))
-        case 40: target = .outcomes
-        case 20...29: target = .queue(try QueueTimer(code, reading: &reader))
-        case 30...39: target = .barrier(try BarrierTimer(code, reading: &reader))
-        case 65: target = .schedules
-        case 60...69: target = .task(try TaskTimer(code, reading: &reader))
-        case 100...109: target = .job(try JobTimer(code, reading: &reader))
-        case 81: target = .message(try reader.varint(), inbox: try reader.string())
-        case SequenceTimer.codes: target = .sequence(try SequenceTimer(code, reading: &reader))
-        case InboxTimer.codes: target = .inbox(try InboxTimer(code, reading: &reader))
-        case 90: target = .revocation(RowKey(bytes: [UInt8](try reader.sized())))
-        default: throw .malformed
-        }
-        duration = try reader.signed()
-        remaining = try reader.signed()
-    }
+    init() { self.init(target: .outcomes, duration: 0) }
 
-    package func encode(into writer: inout ByteWriter) {
-        switch target {
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&target, &duration, &remaining)
+    }
+}
+
+extension TimerTarget: BinaryCodable {
+    func encode(into writer: inout ByteWriter) {
+        switch self {
         case .lease(let id): writer.tagged(1, id)
-        case .sweep(let row): writer.tagged(2, row.bytes)
-        case .lockWait(let row): writer.tagged(10, row.bytes)
+        case .sweep(let row): writer.tagged(2, row)
+        case .lockWait(let row): writer.tagged(10, row)
         case .waiterLease(let id): writer.tagged(180, id)
-        case .lockDelay(let row): writer.tagged(11, row.bytes)
-        case .keyLockDelay(let row): writer.tagged(170, row.bytes)
-        case .restoreDelay(let row): writer.tagged(45, row.bytes)
-        case .deletedLocks(let row): writer.tagged(135, row.bytes)
+        case .lockDelay(let row): writer.tagged(11, row)
+        case .keyLockDelay(let row): writer.tagged(170, row)
+        case .restoreDelay(let row): writer.tagged(45, row)
+        case .deletedLocks(let row): writer.tagged(135, row)
         case .outcomes: writer.byte(40)
         case .queue(let timer): timer.encode(into: &writer)
         case .sequence(let timer): timer.encode(into: &writer)
@@ -107,10 +88,33 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case .schedules: writer.byte(65)
         case .job(let timer): timer.encode(into: &writer)
         case .message(let number, let name): writer.tagged(81, number, name)
-        case .revocation(let member): writer.tagged(90, member.bytes)
+        case .revocation(let member): writer.tagged(90, member)
         }
-        writer.signed(duration)
-        writer.signed(remaining)
+    }
+
+    init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        let code: UInt8 = try reader.byte()
+        switch code {
+        case 1: self = .lease(try reader.next())
+        case 2: self = .sweep(after: try reader.next())
+        case 10: self = .lockWait(try reader.next())
+        case 11: self = .lockDelay(try reader.next())
+        case 180: self = .waiterLease(try reader.next())
+        case 170: self = .keyLockDelay(try reader.next())
+        case 45: self = .restoreDelay(try reader.next())
+        case 135: self = .deletedLocks(try reader.next())
+        case 40: self = .outcomes
+        case 20...29: self = .queue(try QueueTimer(code, reading: &reader))
+        case 30...39: self = .barrier(try BarrierTimer(code, reading: &reader))
+        case 65: self = .schedules
+        case 60...69: self = .task(try TaskTimer(code, reading: &reader))
+        case 100...109: self = .job(try JobTimer(code, reading: &reader))
+        case 81: self = .message(try reader.next(), inbox: try reader.next())
+        case SequenceTimer.codes: self = .sequence(try SequenceTimer(code, reading: &reader))
+        case InboxTimer.codes: self = .inbox(try InboxTimer(code, reading: &reader))
+        case 90: self = .revocation(try reader.next())
+        default: throw .malformed
+        }
     }
 }
 

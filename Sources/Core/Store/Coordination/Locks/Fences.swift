@@ -70,7 +70,7 @@ extension Fence: FieldCodable {
 
 extension ByteWriter {
     /// Writes a count followed by the fences.
-    mutating func fences(_ fences: [Fence]) { list(fences) { $0.encode(into: &$1) } }
+    mutating func fences(_ fences: [Fence]) { fences.encode(into: &self) }
 }
 
 extension RawReader {

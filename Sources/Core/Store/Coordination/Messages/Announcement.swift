@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 /// The command for an atomic broadcast. See `AtomicBroadcasts`.
 public struct Announcement: Sendable, Equatable {
@@ -17,21 +17,14 @@ public struct Announcement: Sendable, Equatable {
         self.channel = channel
         self.body = body
     }
+}
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(sender, channel, body)
-        if !context.isEmpty { writer.sized(context) }
-    }
+extension Announcement: FieldCodable {
+    package init() { self.init(sender: "", channel: "", body: []) }
 
-    package init(reading reader: inout ByteReader, hasContext: Bool) throws(ByteReaderError) {
-        sender = try reader.string()
-        channel = try reader.string()
-        body = [UInt8](try reader.sized())
-        guard sender.utf8.count <= 256, channel.utf8.count <= 256, body.count <= Limits.valueBytes else {
-            throw .malformed
-        }
-        guard hasContext else { return }
-        context = [UInt8](try reader.sized())
-        guard 1...Limits.messageContextBytes ~= context.count else { throw .malformed }
+    /// The command appends the context, because its tag says whether there is one.
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&sender, &channel, &body)
+        try f.check(sender.utf8.count <= 256 && channel.utf8.count <= 256 && body.count <= Limits.valueBytes)
     }
 }

@@ -82,8 +82,10 @@ enum InboxTimer: Equatable, Sendable {
     static let codes: ClosedRange<UInt8> = 86...87
 
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
-        let name: String = try reader.next()
-        self = code == 86 ? .hold(inbox: name, offsets: try reader.next()) : .retention(inbox: name)
+        switch code {
+        case 86: self = .hold(inbox: try reader.next(), offsets: try reader.next())
+        default: self = .retention(inbox: try reader.next())
+        }
     }
 
     func encode(into writer: inout ByteWriter) {

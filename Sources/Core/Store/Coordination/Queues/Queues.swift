@@ -286,6 +286,10 @@ enum QueueTimer: Equatable, Sendable {
 extension Limits {
     /// Returns whether a dedupe id is valid: 1 to ``dedupeBytes`` bytes.
     public static func isValidDedupeID(_ id: String) -> Bool { 1...dedupeBytes ~= id.utf8.count }
+
+    /// Returns whether a timeout is from 1 to ``queueMilliseconds`` milliseconds.
+    static func isValidTimeout(_ milliseconds: Int64) -> Bool { 1...queueMilliseconds ~= milliseconds }
+
     /// The maximum size of a message in bytes.
     public static let messageBytes = 256 << 10
     /// The maximum length of a dedupe id in bytes.

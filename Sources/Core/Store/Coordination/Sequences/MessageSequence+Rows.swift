@@ -15,16 +15,16 @@ enum SequenceTimer: Equatable, Sendable {
 
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         switch code {
-        case 83: self = .tick(owner: RowKey(bytes: try reader.next()))
-        case 84: self = .drop(owner: RowKey(bytes: try reader.next()))
+        case 83: self = .tick(owner: try reader.next())
+        case 84: self = .drop(owner: try reader.next())
         default: self = .sweep(id: try reader.next())
         }
     }
 
     func encode(into writer: inout ByteWriter) {
         switch self {
-        case .tick(let owner): writer.tagged(83, owner.bytes)
-        case .drop(let owner): writer.tagged(84, owner.bytes)
+        case .tick(let owner): writer.tagged(83, owner)
+        case .drop(let owner): writer.tagged(84, owner)
         case .sweep(let id): writer.tagged(85, id)
         }
     }

@@ -52,11 +52,11 @@ public struct Cron: Sendable, Equatable {
     }
 
     /// The original expression.
-    public let text: String
+    public private(set) var text: String
     /// The matching values of each field, as a bit set.
-    private let sets: [UInt64]
+    private var sets: [UInt64]
     /// Whether a day needs to match only one of the two day fields.
-    private let matchesEitherDay: Bool
+    private var matchesEitherDay: Bool
 
     private static let shorthands = [
         "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0",
@@ -64,7 +64,7 @@ public struct Cron: Sendable, Equatable {
     ]
 
     /// A placeholder that never fires, for the decoder to overwrite.
-    init() { (text, sets, matchesEitherDay) = ("", Field.allCases.map { _ in 0 }, false) }
+    package init() { (text, sets, matchesEitherDay) = ("", Field.allCases.map { _ in 0 }, false) }
 
     /// Parses five fields, or a shorthand such as `@daily`.
     public init(_ text: String) throws(CronParseError) {
@@ -205,23 +205,14 @@ extension Limits {
 
 // The encoding stores the parsed fields as well as the text, so that releases with different parsers compute
 // the same times.
-extension Cron: BinaryCodable {
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        text = try reader.string()
-        var sets: [UInt64] = []
-        for field in Field.allCases {
-            let set = try reader.varint()
-            guard set != 0, set >> UInt64(field.range.upperBound + 1) == 0 else { throw .malformed }
-            sets.append(set)
+extension Cron: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&text)
+        for (index, field) in Field.allCases.enumerated() {
+            try f.hidden(&sets[index])
+            try f.check(sets[index] != 0 && sets[index] >> UInt64(field.range.upperBound + 1) == 0)
         }
-        self.sets = sets
-        matchesEitherDay = try reader.bool()
-        guard text.utf8.count <= Limits.cronBytes, canFire else { throw .malformed }
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        writer.string(text)
-        for set in sets { writer.varint(set) }
-        writer.bool(matchesEitherDay)
+        try f.hidden(&matchesEitherDay)
+        try f.check(text.utf8.count <= Limits.cronBytes && canFire)
     }
 }

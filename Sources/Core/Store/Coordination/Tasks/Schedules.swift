@@ -35,13 +35,13 @@ public struct SchedulePlan: Sendable, Equatable {
 public struct Schedule: Sendable, Equatable {
     /// A task that a schedule added.
     public struct Added: Sendable, Equatable {
-        package let task: TaskID
+        package internal(set) var task: TaskID
         /// The time at which the task was added, taken from the leader's timestamp on the log entry.
-        public let time: WallTime
+        public internal(set) var time: WallTime
     }
 
     /// The schedule's name.
-    public let name: String
+    public internal(set) var name: String
     /// The schedule's definition.
     public internal(set) var plan: SchedulePlan
     /// The time of the next run. It is compared with the leader timestamps in the log.
@@ -220,68 +220,43 @@ extension Keyspace {
 
 // MARK: - Binary encoding
 
-extension SchedulePlan: BinaryCodable {
-    /// Without a zone, the flags are encoded like the Boolean that earlier releases read.
-    private static let overlapFlag: UInt8 = 1, zoneFlag: UInt8 = 2
+extension SchedulePlan: FieldCodable {
+    package init() { self.init(Cron(), NewTask()) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        times = try Cron(reading: &reader)
-        task = try NewTask(reading: &reader)
-        let flags = try reader.byte()
-        guard flags <= Self.overlapFlag | Self.zoneFlag else { throw .malformed }
-        skipsOverlap = flags & Self.overlapFlag != 0
-        if flags & Self.zoneFlag != 0 { zone = try TimeZoneRules(reading: &reader) }
-        guard task.payload.count <= Limits.schedulePayloadBytes, task.after.isEmpty, task.dedupe == nil,
-            case .after = task.start
-        else { throw .malformed }
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(times, task)
-        writer.byte((skipsOverlap ? Self.overlapFlag : 0) | (zone == nil ? 0 : Self.zoneFlag))
-        zone?.encode(into: &writer)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        var hasZone: Bool = zone != nil
+        try f.hidden(&times, &task)
+        // Without a zone, the flags are encoded like the Boolean that earlier releases read.
+        try f.flags(&skipsOverlap, &hasZone)
+        try f.hidden(&zone, if: hasZone)
+        try f.check(task.payload.count <= Limits.schedulePayloadBytes && task.after.isEmpty)
+        try f.check(task.dedupe == nil)
+        if case .at = task.start { try f.check(false) }
     }
 }
 
-extension Schedule: BinaryCodable {
-    /// Without a pause or an owner, the flags are encoded like the Boolean that earlier releases read.
-    private static let lastFlag: UInt8 = 1
-    private static let pausedFlag: UInt8 = 2
-    private static let ownerFlag: UInt8 = 4
-    private static let generationFlag: UInt8 = 8
+extension Schedule: FieldCodable {
+    package init() { self.init(name: "", plan: SchedulePlan(), next: WallTime(milliseconds: 0)) }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        name = try reader.string()
-        plan = try SchedulePlan(reading: &reader)
-        next = WallTime(milliseconds: try reader.signed())
-        let flags: UInt8 = try reader.byte()
-        guard flags < Self.generationFlag << 1 else { throw .malformed }
-        isPaused = flags & Self.pausedFlag != 0
-        if flags & Self.lastFlag != 0 {
-            last = Added(
-                task: try TaskID(reading: &reader), time: WallTime(milliseconds: try reader.signed()))
-        }
-        skipped = try reader.varint()
-        if flags & Self.ownerFlag != 0 { owner = try reader.string() }
-        if flags & Self.generationFlag != 0 { ownerGeneration = try reader.varint() }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        var hasLast: Bool = last != nil
+        var hasOwner: Bool = owner != nil
+        var hasGeneration: Bool = ownerGeneration != 0
+        try f.hidden(&name, &plan, &next)
+        // Without a pause or an owner, the flags are encoded like the Boolean that earlier releases read.
+        try f.flags(&hasLast, &isPaused, &hasOwner, &hasGeneration)
+        try f.hidden(&last, if: hasLast)
+        try f.hidden(&skipped)
+        try f.hidden(&owner, if: hasOwner)
+        if hasGeneration { try f.hidden(&ownerGeneration) }
     }
+}
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.string(name)
-        plan.encode(into: &writer)
-        writer.signed(next.milliseconds)
-        var flags: UInt8 = last == nil ? 0 : Self.lastFlag
-        if isPaused { flags |= Self.pausedFlag }
-        if owner != nil { flags |= Self.ownerFlag }
-        if ownerGeneration != 0 { flags |= Self.generationFlag }
-        writer.byte(flags)
-        if let last {
-            last.task.encode(into: &writer)
-            writer.signed(last.time.milliseconds)
-        }
-        writer.varint(skipped)
-        if let owner { writer.string(owner) }
-        if ownerGeneration != 0 { writer.varint(ownerGeneration) }
+extension Schedule.Added: FieldCodable {
+    package init() { self.init(task: TaskID(0), time: WallTime(milliseconds: 0)) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&task, &time)
     }
 }
 

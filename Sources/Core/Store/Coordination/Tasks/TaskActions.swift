@@ -120,21 +120,10 @@ package struct ClaimTasks: TaskAction {
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.marker(Self.provisionalTag, &isProvisional)
         try f("worker", &worker, .name.required)
         try f.sortedNames("kinds", &kinds, maxCount: Limits.taskKinds)
         try f("max", &maximum, .number(1...Int64(Limits.taskClaims)))
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        isProvisional = reader.rest.first == Self.provisionalTag
-        if isProvisional { _ = try reader.byte() }
-        try fields(&reader)
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        if isProvisional { writer.byte(Self.provisionalTag) }
-        var copy: ClaimTasks = self
-        copy.fields(&writer)
     }
 
     package var permission: RequiredPermission { RequiredPermission(.acquire, .tasks) }

@@ -85,31 +85,24 @@ public struct AddedTask: Sendable, Equatable {
 
 // MARK: - Binary encoding
 
+/// A batch is encoded as its items. Only a decoder has to compute their order.
 extension TaskBatch: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { items.encode(into: &writer) }
+
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let count = try reader.count()
-        guard 1...Limits.taskBatch ~= count else { throw .malformed }
-        var items: [Item] = []
-        for _ in 0..<count {
-            let task = try NewTask(reading: &reader)
-            let others = try reader.count()
-            guard others + task.after.count <= Limits.taskDependencies else { throw .malformed }
-            var after: [Int] = []
-            for _ in 0..<others {
-                let index = try reader.count()
-                guard index < count, after.last ?? -1 < index else { throw .malformed }
-                after.append(index)
-            }
-            items.append(Item(task, after: after))
-        }
+        let items: [Item] = try reader.next(upTo: Limits.taskBatch)
+        guard !items.isEmpty, items.allSatisfy({ $0.after.last ?? 0 < items.count }) else { throw .malformed }
         do throws(DependencyCycle) { try self.init(items) } catch { throw .malformed }
     }
+}
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.list(items) { item, writer in
-            item.task.encode(into: &writer)
-            writer.list(item.after) { $1.varint(UInt64($0)) }
-        }
+extension TaskBatch.Item: FieldCodable {
+    package init() { self.init(NewTask()) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&task, &after)
+        try f.check(after.count + task.after.count <= Limits.taskDependencies)
+        try f.check(zip(after, after.dropFirst()).allSatisfy { $0 < $1 })
     }
 }
 

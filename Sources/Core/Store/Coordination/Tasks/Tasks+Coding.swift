@@ -7,57 +7,44 @@ extension TaskID: BinaryCodable {
     package func encode(into writer: inout ByteWriter) { writer.varint(number) }
 }
 
-extension NewTask: BinaryCodable {
+extension NewTask: FieldCodable {
+    /// The kinds of `start`.
+    private static let delayTag: UInt8 = 1, timeTag: UInt8 = 2
     /// Set in the tag of `start` if a time limit follows the other fields.
     private static let timeLimitFlag: UInt8 = 0x10
     /// The same for a backoff, and then for a `traceparent`.
     private static let backoffFlag: UInt8 = 0x20
     private static let traceFlag: UInt8 = 0x40
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        kind = try reader.name()
-        payload = try reader.next()
-        try reader.sortedNames("labels", &labels, maxCount: Limits.taskLabels)
-        priority = try reader.byte()
-        let tag: UInt8 = try reader.byte()
-        switch tag & ~(Self.timeLimitFlag | Self.backoffFlag | Self.traceFlag) {
-        case 1: start = .after(try reader.milliseconds(from: 0))
-        case 2: start = .at(WallTime(milliseconds: try reader.signed()))
-        default: throw .malformed
-        }
-        after = try reader.next()
-        maximumAttempts = try reader.next()
-        timeout = try reader.milliseconds(from: 1)
-        dedupe = try reader.next()
-        if tag & Self.timeLimitFlag != 0 { timeLimit = try reader.milliseconds(from: 1) }
-        if tag & Self.backoffFlag != 0 { backoff = try TaskBackoff(reading: &reader) }
-        if tag & Self.traceFlag != 0 { traceparent = try reader.name() }
-        guard areValidDependencies(after), payload.count <= Limits.taskPayloadBytes,
-            1...Limits.taskAttempts ~= maximumAttempts,
-            dedupe.map(Limits.isValidDedupeID) ?? true
-        else { throw .malformed }
-        if case .at(let time) = start, time.milliseconds < 0 { throw .malformed }
-    }
+    package init() { self.init(kind: "") }
 
-    package func encode(into writer: inout ByteWriter) {
-        writer.string(kind)
-        writer.sized(payload)
-        writer.list(labels) { $1.string($0) }
-        writer.byte(priority)
-        var flags: UInt8 =
-            (timeLimit == nil ? 0 : Self.timeLimitFlag) | (backoff == nil ? 0 : Self.backoffFlag)
-        if traceparent != nil { flags |= Self.traceFlag }
-        switch start {
-        case .after(let milliseconds): writer.tagged(1 | flags, milliseconds)
-        case .at(let time): writer.tagged(2 | flags, time.milliseconds)
-        }
-        writer.list(after) { $0.encode(into: &$1) }
-        writer.varint(UInt64(maximumAttempts))
-        writer.signed(timeout)
-        dedupe.encode(into: &writer)
-        if let timeLimit { writer.signed(timeLimit) }
-        backoff?.encode(into: &writer)
-        if let traceparent { writer.string(traceparent) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        var (tag, milliseconds): (UInt8, Int64) =
+            switch start {
+            case .after(let delay): (Self.delayTag, delay)
+            case .at(let time): (Self.timeTag, time.milliseconds)
+            }
+        if timeLimit != nil { tag |= Self.timeLimitFlag }
+        if backoff != nil { tag |= Self.backoffFlag }
+        if traceparent != nil { tag |= Self.traceFlag }
+
+        try f.hidden(&kind, &payload)
+        try f.sortedNames("labels", &labels, maxCount: Limits.taskLabels)
+        try f.hidden(&priority, &tag, &milliseconds)
+        try f.hidden(&after, &maximumAttempts, &timeout, &dedupe)
+        try f.hidden(&timeLimit, if: tag & Self.timeLimitFlag != 0)
+        try f.hidden(&backoff, if: tag & Self.backoffFlag != 0)
+        try f.hidden(&traceparent, if: tag & Self.traceFlag != 0)
+
+        tag &= ~(Self.timeLimitFlag | Self.backoffFlag | Self.traceFlag)
+        start = tag == Self.timeTag ? .at(WallTime(milliseconds: milliseconds)) : .after(milliseconds)
+        try f.check(tag == Self.timeTag || tag == Self.delayTag && milliseconds <= Limits.queueMilliseconds)
+        try f.check(milliseconds >= 0 && areValidDependencies(after))
+        try f.check(Limits.isValidName(kind) && payload.count <= Limits.taskPayloadBytes)
+        try f.check(1...Limits.taskAttempts ~= maximumAttempts && Limits.isValidTimeout(timeout))
+        try f.check(dedupe.map(Limits.isValidDedupeID) ?? true)
+        try f.check(timeLimit.map(Limits.isValidTimeout) ?? true)
+        try f.check(traceparent.map(Limits.isValidName) ?? true)
     }
 }
 
@@ -113,11 +100,9 @@ extension TaskRecord.Status: BinaryCodable {
         case 1: self = .waiting(timer: try reader.next(), blockers: try reader.next())
         case 2: self = .ready
         case 3, 185:
-            self = .claimed(
-                TaskClaim(
-                    token: try reader.next(), worker: try reader.next(), deadline: try reader.next(),
-                    timer: try reader.next(), isRegistered: try reader.next(), request: try reader.next(),
-                    isRevoked: tag == 185))
+            var claim: TaskClaim = try reader.next()
+            claim.isRevoked = tag == 185
+            self = .claimed(claim)
         case 4: self = .completed
         case 5: self = .failed(try reader.next())
         case 6: self = .cancelled
@@ -129,14 +114,25 @@ extension TaskRecord.Status: BinaryCodable {
         switch self {
         case .waiting(let timer, let blockers): writer.tagged(1, timer, blockers)
         case .ready: writer.byte(2)
-        case .claimed(let claim):
-            writer.tagged(
-                claim.isRevoked ? 185 : 3, claim.token, claim.worker, claim.deadline.milliseconds,
-                claim.timer, claim.isRegistered, claim.request)
+        case .claimed(let claim): writer.tagged(claim.isRevoked ? 185 : 3, claim)
         case .completed: writer.byte(4)
         case .failed(let failure): writer.tagged(5, failure)
         case .cancelled: writer.byte(6)
         }
+    }
+}
+
+extension TaskClaim: FieldCodable {
+    package init() {
+        self.init(
+            token: 0, worker: "", deadline: WallTime(milliseconds: 0), timer: 0, isRegistered: false,
+            request: RequestID(high: 0, low: 0))
+    }
+
+    /// The tag of the task's status holds `isRevoked`.
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&token, &worker, &deadline)
+        try f.hidden(&timer, &isRegistered, &request)
     }
 }
 
@@ -214,13 +210,13 @@ extension TaskTimer {
     /// Reads the fields after the timer's code.
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         switch code {
-        case 60: self = .claim(try reader.varint())
-        case 61: self = .start(try reader.varint())
-        case 62: self = .dependents(try reader.varint(), succeeded: try reader.bool())
+        case 60: self = .claim(try reader.next())
+        case 61: self = .start(try reader.next())
+        case 62: self = .dependents(try reader.next(), succeeded: try reader.next())
         case 63: self = .tick
         case 64: self = .drop
-        case 66: self = .timeLimit(try reader.varint())
-        case 67: self = .cancelDependents(try reader.varint(), try reader.next())
+        case 66: self = .timeLimit(try reader.next())
+        case 67: self = .cancelDependents(try reader.next(), try reader.next())
         default: throw .malformed
         }
     }

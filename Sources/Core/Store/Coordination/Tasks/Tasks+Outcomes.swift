@@ -18,7 +18,7 @@ extension TaskOutcome: BinaryCodable {
             for task in tasks { writer.values(task.timeLimit) }
         case .requeuedMany(let count, let skipped, let next): writer.tagged(12, count, skipped, next)
         case .cancelledMany(let count, let next): writer.tagged(14, count, next)
-        case .extended(let id, let deadline): writer.tagged(3, id, deadline.milliseconds)
+        case .extended(let id, let deadline): writer.tagged(3, id, deadline)
         case .completed(let id): writer.tagged(4, id)
         case .failed(let id, let retryAfter): writer.tagged(5, id, retryAfter)
         case .released(let id): writer.tagged(6, id)

@@ -60,14 +60,15 @@ extension TopicRejection: BinaryCodable {
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let (tag, topic): (UInt8, String) = (try reader.byte(), try reader.string())
-        switch tag {
-        case 1: self = .notFound(topic)
-        case 2: self = .subscriberNotFound(topic: topic, try reader.next())
-        case 3: self = .futureOffset(topic: topic, try reader.next())
-        case 4: self = .requestNotFound(topic: topic, try reader.next())
-        case 5: self = .cursorMoved(topic: topic, subscriber: try reader.next(), offset: try reader.next())
-        case 6: self = .tooManySubscribers(topic: topic)
+        switch try reader.byte() {
+        case 1: self = .notFound(try reader.next())
+        case 2: self = .subscriberNotFound(topic: try reader.next(), try reader.next())
+        case 3: self = .futureOffset(topic: try reader.next(), try reader.next())
+        case 4: self = .requestNotFound(topic: try reader.next(), try reader.next())
+        case 5:
+            self = .cursorMoved(
+                topic: try reader.next(), subscriber: try reader.next(), offset: try reader.next())
+        case 6: self = .tooManySubscribers(topic: try reader.next())
         default: throw .malformed
         }
     }

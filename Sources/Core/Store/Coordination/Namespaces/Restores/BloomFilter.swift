@@ -21,6 +21,7 @@ struct BloomFilter: BinaryCodable, Equatable {
     init() { bytes = [] }
     private init(bytes: [UInt8]) { self.bytes = bytes }
 
+    /// The encoding is one byte string, so it has no `fields`.
     /// An odd length marks exact hashes. They are followed by the bits, and by whether there are any.
     init(reading reader: inout ByteReader) throws(ByteReaderError) {
         bytes = [UInt8](try reader.sized())
