@@ -1,41 +1,22 @@
-import Primitives
+package import Primitives
+public import Store
 
-extension DigestMessage {
-    func encode(into writer: inout ByteWriter) {
+extension DigestMessage: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .request(let round):
-            writer.byte(1)
-            round.encode(into: &writer)
-        case .poll(let round):
-            writer.byte(2)
-            round.encode(into: &writer)
-        case .report(let round, let report):
-            writer.byte(3)
-            round.encode(into: &writer)
-            report.encode(into: &writer)
-        case .result(let comparison):
-            writer.byte(4)
-            comparison.round.encode(into: &writer)
-            writer.bool(comparison.majority != nil)
-            if let majority = comparison.majority { writer.fixed(majority) }
-            writer.varint(UInt64(comparison.reports.count))
-            for report in comparison.reports { report.encode(into: &writer) }
+        case .request(let round): writer.tagged(1, round)
+        case .poll(let round): writer.tagged(2, round)
+        case .report(let round, let report): writer.tagged(3, round, report)
+        case .result(let comparison): writer.tagged(4, comparison)
         }
     }
 
-    init(from reader: inout ByteReader) throws(ByteReaderError) {
-        let kind = try reader.byte()
-        let round = DigestRound(
-            term: try reader.counter(), number: try reader.varint(), index: try reader.counter())
-        switch kind {
-        case 1: self = .request(after: round)
-        case 2: self = .poll(round)
-        case 3: self = .report(round, try DigestReport(from: &reader))
-        case 4:
-            let majority: UInt64? = try reader.bool() ? try reader.fixed(UInt64.self) : nil
-            var reports: [DigestReport] = []
-            for _ in 0..<(try reader.count()) { reports.append(try DigestReport(from: &reader)) }
-            self = .result(DigestComparison(round: round, reports: reports, majority: majority))
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        switch try reader.byte() {
+        case 1: self = .request(after: try reader.next())
+        case 2: self = .poll(try reader.next())
+        case 3: self = .report(try reader.next(), try reader.next())
+        case 4: self = .result(try reader.next())
         default: throw .malformed
         }
     }
@@ -51,41 +32,52 @@ extension DigestMessage {
     }
 }
 
-extension DigestRound {
-    fileprivate func encode(into writer: inout ByteWriter) {
-        writer.counter(term)
-        writer.varint(number)
-        writer.counter(index)
+extension DigestRound: FieldCodable {
+    package init() { self = .zero }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&term, &number, &index)
     }
 }
 
-extension DigestReport {
-    fileprivate func encode(into writer: inout ByteWriter) {
-        writer.counter(node)
-        writer.bool(isOutOfService)
-        switch status {
+extension DigestComparison: FieldCodable {
+    package init() { self.init(round: .zero, reports: [], majority: nil) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        var digest: FixedUInt64? = majority.map(FixedUInt64.init)
+        try f.hidden(&round, &digest, &reports)
+        majority = digest?.value
+    }
+}
+
+extension DigestReport: FieldCodable {
+    package init() { self.init(node: .zero, status: .unreachable) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&node, &isOutOfService, &status)
+    }
+}
+
+extension DigestReport.Status: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
         case .unreachable: writer.byte(1)
-        case .behind(let applied):
-            writer.byte(2)
-            writer.counter(applied)
+        case .behind(let applied): writer.tagged(2, applied)
         case .hashing: writer.byte(3)
         case .missed: writer.byte(4)
         case .aborted: writer.byte(5)
-        case .digest(let value):
-            writer.byte(6)
-            writer.fixed(value)
+        case .digest(let value): writer.tagged(6, FixedUInt64(value))
         }
     }
 
-    fileprivate init(from reader: inout ByteReader) throws(ByteReaderError) {
-        self.init(node: try reader.counter(), status: .unreachable, isOutOfService: try reader.bool())
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: break
-        case 2: status = .behind(try reader.counter())
-        case 3: status = .hashing
-        case 4: status = .missed
-        case 5: status = .aborted
-        case 6: status = .digest(try reader.fixed())
+        case 1: self = .unreachable
+        case 2: self = .behind(try reader.next())
+        case 3: self = .hashing
+        case 4: self = .missed
+        case 5: self = .aborted
+        case 6: self = .digest(try FixedUInt64(reading: &reader).value)
         default: throw .malformed
         }
     }

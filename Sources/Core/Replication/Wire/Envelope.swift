@@ -83,7 +83,7 @@ extension Envelope {
     private static let headerBytes: Int = 96
     private static let magic: UInt32 = 0x594c_5250  // The ASCII bytes "PRLY", little-endian.
 
-    /// Returns the binary encoding.
+    /// Returns the binary encoding. Every put travels in an envelope, so the header is written in one piece.
     public func encode() -> [UInt8] {
         var size = Self.headerBytes
         for message in messages { size += message.encodedSizeHint }

@@ -1,3 +1,6 @@
+// The binary encoding of peer messages. It calls the writer and reader itself, because every put is sent in
+// these messages, and `Consensus` does not know `FieldCodable`.
+
 import Consensus
 import Primitives
 
@@ -203,7 +206,7 @@ extension PeerMessage {
         case .linkFailures: self = .linkFailures(try reader.byte())
         case .probe: self = .probe([UInt8](try reader.sized()))
         case .checkReport: self = .checkReport([UInt8](try reader.sized()))
-        case .digest: self = .digest(try DigestMessage(from: &reader))
+        case .digest: self = .digest(try DigestMessage(reading: &reader))
         case .inbox, .tracedInbox:
             self = .inbox(
                 InboxMessage(
