@@ -155,9 +155,10 @@ public final class RouteEntry: Sendable {
 extension RouteEntry {
     /// The whole table. Of two routes that match a path, the earlier one counts.
     public static let all: [RouteEntry] = [
-        keyValue, watching, leases, requests, tasks, workers, schedules, jobs, participants, locks, snapshots,
-        messages, inboxes, events, transitions, clocks, faults, nodes, probes, meta, queues, barriers, groups,
-        backups, memberChanges, joining, namespaces, restores, placement, access, webUI, monitoring,
-        verification, stopCheck, top, services, topics, subscribers, replies,
+        keys, imports, compaction, transactions, diffs, retention, watching, leases, requests, tasks, workers,
+        schedules, jobs, participants, locks, snapshots, messages, inboxes, events, transitions, clocks,
+        faults, nodes, probes, meta, queues, barriers, groups, backups, memberChanges, joining, namespaces,
+        restores, placement, access, webUI, monitoring, verification, stopCheck, top, services, topics,
+        subscribers, replies,
     ].flatMap(\.self)
 }

@@ -1,10 +1,22 @@
-// Parsing of NDJSON imports into commands. Lines are independent: a bad line is reported and does not stop
-// the others.
+// The import route, which parses NDJSON into commands. Lines are independent: a bad line is reported and does
+// not stop the others.
 
 import HTTP
 import JSON
 import Primitives
 import Store
+
+extension RouteEntry {
+    static let imports: [RouteEntry] = [
+        RouteEntry("importKeys", .post, "/kv", .write(.kv, .some), [.mode] + Parameter.fenced) {
+            api, request throws(Problem) in
+            try api.planImport(request)
+        }
+        .readingBody()
+        .parameter(.mode, .init(.choice(["upsert", "create"]), default: "upsert"))
+        .errors(.invalid)
+    ]
+}
 
 extension HTTPAPI {
     func planImport(_ request: RequestContext) throws(Problem) -> Plan {

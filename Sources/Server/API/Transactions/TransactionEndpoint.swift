@@ -1,9 +1,24 @@
-// Parsing of transactions from JSON.
+// The transaction route, and the parsing of its JSON.
 
 import HTTP
 import JSON
 import Primitives
 import Store
+
+extension RouteEntry {
+    static let transactions: [RouteEntry] = [
+        RouteEntry(
+            "transact", .post, "/txn", .authenticated,
+            [.dryRun, .consistency, .maxLag, .or, .minRevision] + Parameter.fenced
+        ) { api, request throws(Problem) in
+            try api.planTransaction(request)
+        }
+        .readingBody()
+        .errors(
+            .badJSON, .invalid, .badKey, .leaseNotFound, .queueNotFound, .receiptExpired, .txnFailed,
+            .queueFull, .lockHeld, .topicNotFound, .subscriberNotFound, .messageNotFound, .cursorMoved)
+    ]
+}
 
 extension HTTPAPI {
     func planTransaction(_ request: RequestContext) throws(Problem) -> Plan {

@@ -5,6 +5,18 @@ import JSON
 import Primitives
 import Store
 
+extension RouteEntry {
+    static let diffs: [RouteEntry] = [
+        RouteEntry(
+            "compareKeys", .get, "/diff", .read(.kv, .some),
+            Parameter.range + Parameter.freshness + [.from, .to, .keys, .meta, .limit, .cursor, .explain]
+        ) { api, request throws(Problem) in
+            try api.planDiff(request)
+        }
+        .errors(.badKey, .compacted)
+    ]
+}
+
 /// A query for the changes between two revisions.
 public struct DiffQuery: Sendable {
     let range: KeyRange

@@ -1,11 +1,52 @@
-// Routes for the settings that limit how many old revisions are retained.
+// Routes that discard old revisions, and for the settings that limit how many are retained.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 
+extension RouteEntry {
+    static let compaction: [RouteEntry] = [
+        RouteEntry("compact", .post, "/compact", .admin(.cluster), [.revision, .keep] + Parameter.routing) {
+            api, request throws(Problem) in
+            try api.planCompact(request)
+        }
+        .errors(.futureRevision, .compacted)
+    ]
+
+    static let retention: [RouteEntry] = [
+        RouteEntry("compaction", .get, "/compaction", .read(.cluster), Parameter.freshness) {
+            api, request throws(Problem) in
+            try api.planCompaction(request)
+        },
+        RouteEntry(
+            "changeCompaction", .patch, "/compaction", .admin(.cluster),
+            [.maxAge, .minRevisions, .maxRevisions, .maxBytes] + Parameter.routing
+        ) { api, request throws(Problem) in
+            try api.planChangeCompaction(request)
+        }
+        .errors(.invalid),
+    ]
+}
+
 extension HTTPAPI {
+    func planCompact(_ request: RequestContext) throws(Problem) -> Plan {
+        try request.parameters.reject(.keep, with: .revision)
+        if let revision = try request.parameters.revision(.revision) {
+            return .write(try write(.operation(.compact(revision)), .compact, request))
+        }
+        guard let keep = try request.parameters.number(.keep, in: 0...(.max)) else {
+            throw Problem(
+                .badRequest,
+                """
+                compact needs revision= (the oldest revision to keep) or keep= (the number of revisions to \
+                keep)
+                """
+            )
+        }
+        return .write(try write(.compactKeeping(keep), .compact, request))
+    }
+
     /// Parses `GET /compaction`, which returns the retention settings of the revision history.
     func planCompaction(_ request: RequestContext) throws(Problem) -> Plan {
         .read(

@@ -92,23 +92,6 @@ extension HTTPAPI {
         return .write(try write(.operation(.deleteRange(range)), .deleteRange, request))
     }
 
-    func planCompact(_ request: RequestContext) throws(Problem) -> Plan {
-        try request.parameters.reject(.keep, with: .revision)
-        if let revision = try request.parameters.revision(.revision) {
-            return .write(try write(.operation(.compact(revision)), .compact, request))
-        }
-        guard let keep = try request.parameters.number(.keep, in: 0...(.max)) else {
-            throw Problem(
-                .badRequest,
-                """
-                compact needs revision= (the oldest revision to keep) or keep= (the number of revisions to \
-                keep)
-                """
-            )
-        }
-        return .write(try write(.compactKeeping(keep), .compact, request))
-    }
-
     func write(
         _ change: WritePlan.Change, _ form: WritePlan.ResponseKind, _ request: RequestContext,
         condition: WritePlan.Condition? = nil, idempotencyKey: IdempotencyKey? = nil

@@ -1,10 +1,30 @@
-// Parsing of watch requests: the key ranges, the start revision and the stream format.
+// Watch routes, and the parsing of their key ranges, start revision and stream format.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 public import Watches
+
+extension RouteEntry {
+    static let watching: [RouteEntry] = [
+        RouteEntry(
+            "watch", .get, "/watch", .watch(.kv, .some),
+            [.key] + Parameter.range + Parameter.watching + Parameter.freshness
+        ) { api, request throws(Problem) in
+            try api.planWatch(request)
+        }
+        .parameter(.wait, .streamDuration)
+        .errors(.badKey, .compacted, .tooManyWatchers),
+        RouteEntry("watchMany", .post, "/watch", .watch(.kv, .some), Parameter.watching + Parameter.freshness)
+        { api, request throws(Problem) in
+            try api.planWatches(request)
+        }
+        .readingBody()
+        .parameter(.wait, .streamDuration)
+        .errors(.badJSON, .invalid, .badKey, .compacted, .tooManyWatchers),
+    ]
+}
 
 /// A request for a stream of key changes.
 public struct WatchQuery: Sendable {
