@@ -24,13 +24,16 @@ extension HTTPAPI {
     func page<Item>(
         of fingerprint: UInt64, _ request: RequestContext,
         write: @escaping @Sendable (Item, ResponseContext, inout JSONWriter) -> Void,
-        _ fetch: @escaping @Sendable (Keyspace, _ after: String?, _ limit: Int) -> Page<Item>
+        _ fetch: @escaping @Sendable (Keyspace, _ after: String?, _ limit: Int) throws(Problem) -> Page<Item>
     ) throws(Problem) -> ReadQuery {
         let limit: Int = try limit(request.parameters) ?? settings.limits.pageCount
         let after: String? = try cursorName(request.parameters, in: fingerprint)
         let link: PageLink = PageLink(request.http)
         var query: ReadQuery = .response { api, keyspace, traits, context in
-            let page: Page<Item> = fetch(keyspace, after, limit)
+            let page: Page<Item>
+            do throws(Problem) { page = try fetch(keyspace, after, limit) } catch {
+                return api.problem(error, traits: traits, context: context)
+            }
             return api.page(page.last, fingerprint, link, keyspace.revision, traits, context) { json in
                 for item in page.items {
                     json.beginObject()

@@ -33,7 +33,19 @@ extension RouteEntry {
 
     static let subscribers: [RouteEntry] = [
         read("listSubscribers", "/topics/{topic}/subscribers", .read(.topics), [.limit, .cursor]) {
-            api, request throws(Problem) in try listSubscribers(api, request)
+            api, request throws(Problem) in
+            let name: String = try api.resourceName("topic", request)
+            let fingerprint: UInt64 = fnv1a("subscribers/\(name)".utf8)
+            return try api.page(of: fingerprint, request, write: { write($0, to: &$2) }) {
+                keyspace, after, limit throws(Problem) -> Page<ShownSubscriber> in
+                guard let topic = keyspace.topic(name) else {
+                    throw HTTPAPI.problem(TopicRejection.notFound(name))
+                }
+                let found: [ShownSubscriber] =
+                    keyspace.cursors(in: topic.sequence, after: after, limit: limit + 1)
+                    .map { ShownSubscriber($0, of: topic, in: keyspace) }
+                return Page(found, limit: limit, named: \.cursor.name)
+            }
         }
         .errors(.topicNotFound),
         read("getSubscriber", subscriberPath, .read(.topics)) { api, request throws(Problem) in
@@ -42,7 +54,8 @@ extension RouteEntry {
             return .lookup { keyspace, _ in
                 switch keyspace.subscription(name, to: topic) {
                 case .failure(let rejection): .rejected(.topic(rejection))
-                case .success(let found): .json { write(found.cursor, of: found.topic, keyspace, to: &$0) }
+                case .success(let found):
+                    .json { write(ShownSubscriber(found.cursor, of: found.topic, in: keyspace), to: &$0) }
                 }
             }
         }
@@ -83,31 +96,6 @@ extension RouteEntry {
         .errors(.compacted, .tooManyWatchers)
     }
 
-    private static func listSubscribers(_ api: HTTPAPI, _ request: RequestContext) throws(Problem)
-        -> ReadQuery
-    {
-        let name: String = try api.resourceName("topic", request)
-        let fingerprint: UInt64 = fnv1a("subscribers/\(name)".utf8)
-        let limit: Int = try api.limit(request.parameters) ?? api.settings.limits.pageCount
-        let after: String? = try api.cursorName(request.parameters, in: fingerprint)
-        let link: PageLink = PageLink(request.http)
-        return .response { api, keyspace, traits, context in
-            guard let topic = keyspace.topic(name) else {
-                return api.problem(
-                    HTTPAPI.problem(TopicRejection.notFound(name)), traits: traits, context: context)
-            }
-            let found: [SequenceCursor] = keyspace.cursors(in: topic.sequence, after: after, limit: limit + 1)
-            let last: String? = found.count > limit ? found[limit - 1].name : nil
-            return api.page(last, fingerprint, link, keyspace.revision, traits, context) { json in
-                for cursor in found.prefix(limit) {
-                    json.beginObject()
-                    write(cursor, of: topic, keyspace, to: &json)
-                    json.endObject()
-                }
-            }
-        }
-    }
-
     private static func write(_ topic: Topic, to json: inout JSONWriter) {
         json.fields(topic)
         json.field("messages", topic.sequence.count)
@@ -116,14 +104,20 @@ extension RouteEntry {
         json.field("last_offset", topic.sequence.last)
     }
 
-    private static func write(
-        _ cursor: SequenceCursor, of topic: Topic, _ keyspace: Keyspace, to json: inout JSONWriter
-    ) {
-        let lag: CursorLag = keyspace.lag(after: cursor.offset, in: topic.sequence)
-        json.fields(cursor)
-        json.field("lag", lag.count)
-        json.field("gap", lag.hasGap)
-        if let oldest = lag.oldest { json.field("oldest_published_at", oldest.rfc3339) }
+    private static func write(_ subscriber: ShownSubscriber, to json: inout JSONWriter) {
+        json.fields(subscriber.cursor)
+        json.field("lag", subscriber.lag.count)
+        json.field("gap", subscriber.lag.hasGap)
+        if let oldest = subscriber.lag.oldest { json.field("oldest_published_at", oldest.rfc3339) }
+    }
+}
+
+private struct ShownSubscriber {
+    let cursor: SequenceCursor
+    let lag: CursorLag
+
+    init(_ cursor: SequenceCursor, of topic: Topic, in keyspace: Keyspace) {
+        (self.cursor, lag) = (cursor, keyspace.lag(after: cursor.offset, in: topic.sequence))
     }
 }
 
