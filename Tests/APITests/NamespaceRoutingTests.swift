@@ -29,6 +29,25 @@ import Testing
         #expect(shared.map(\.pattern).filter { $0.hasPrefix("/members") } == ["/members/{name}/check-stop"])
     }
 
+    @Test func `every route declares a scope, and its requests get it`() {
+        for route in RouteEntry.all {
+            let scope: RouteScope = RouteScope(route.method, ArraySlice(route.pattern.utf8))
+            #expect(scope == route.properties.scope, "\(route.name)")
+        }
+    }
+
+    @Test(arguments: [
+        (HTTP.Method.put, "/auth/whoami", RouteScope.namespace), (.get, "/auth/x", .cluster),
+        (.get, "/metrics/x", .namespace), (.post, "/metrics", .replica), (.options, "/members", .namespace),
+        (.post, "/members/n1/check-stop", .unsupported), (.get, "/state/snapshot", .namespace),
+        (.get, "/state/snapshot/x", .unsupported), (.get, "/peer/x", .unsupported), (.get, "/x", .cluster),
+    ])
+    func `a request without a route goes where similar routes go`(
+        method: HTTP.Method, path: String, scope: RouteScope
+    ) {
+        #expect(RouteScope(method, ArraySlice(path.utf8)) == scope)
+    }
+
     @Test(arguments: ["/%6bv/a", "/auth/%71uotas"])
     func `percent-encoding does not lead out of the namespace`(path: String) {
         #expect(RouteScope(.put, Array(path.utf8)[...]) == .namespace)

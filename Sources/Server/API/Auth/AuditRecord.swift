@@ -7,6 +7,22 @@ public import Primitives
 public import Store
 public import Watches
 
+/// What a route affects, where the audit log treats it specially.
+enum AuditSubject: Sendable {
+    /// The key in the path.
+    case key
+    /// The keys that `prefix`, or `start` and `end`, select.
+    case range
+    case importedKeys, transaction
+    /// All keys of the namespace in the path, which the route creates or replaces.
+    case newNamespace
+    case deletedNamespace
+    /// An inbox, whose messages even a GET can consume.
+    case inbox
+    /// The token in the path, where a client may have put its secret by mistake.
+    case token
+}
+
 /// The parts of a request that the audit log keeps.
 public struct AuditedRequest: Sendable {
     /// The HTTP method.
@@ -46,8 +62,8 @@ public struct AuditedRequest: Sendable {
         // Requests with safe methods are not mutating, so they return here. The exception is a GET of an
         // inbox, which can consume messages.
         let isSafe = request.method == .get || request.method == .head || request.method == .options
-        guard let route, !isSafe || route == .readInbox || route == .streamInbox,
-            plan.isMutating, !route.entry.isRenewal
+        guard let route, !isSafe || route != .getKey && route.entry.properties.auditSubject == .inbox,
+            plan.isMutating, !route.entry.properties.isRenewal
         else {
             return AuditedRequest(
                 request.method, route, isMutating: false, request.path, request.query, AuditDetails())
@@ -65,6 +81,8 @@ public struct AuditedRequest: Sendable {
         return AuditedRequest(method, route, isMutating: isMutating, [], [], kept)
     }
 
+    fileprivate var subject: AuditSubject? { route?.entry.properties.auditSubject }
+
     /// The number of bytes that this value retains.
     public var byteCount: Int { path.count + query.count + details.byteCount }
 
@@ -72,7 +90,7 @@ public struct AuditedRequest: Sendable {
     package var firstKey: [UInt8]? {
         let prefix: String.UTF8View = "/kv/".utf8
         if path.starts(with: prefix) { return PercentEncoding.decode(path.dropFirst(prefix.count)) }
-        return route?.entry.pattern == "/txn" ? details.names.first : nil
+        return subject == .transaction ? details.names.first : nil
     }
 }
 
@@ -92,18 +110,18 @@ extension AuditedRequest {
             return path.starts(with: consulPrefix) && path.dropFirst(consulPrefix.count).elementsEqual(key)
                 || details.mayChange(key)
         }
-        if route.entry.pattern == "/kv/{key...}" {
+        if subject == .key {
             let decoded: [UInt8] = PercentEncoding.decode(path[...]) ?? []
             return ["/kv/", "/api/v1/kv/"].contains {
                 decoded.starts(with: $0.utf8) && decoded.dropFirst($0.utf8.count).elementsEqual(key)
             }
         }
-        if route.entry.name == "deleteKeys", let parameters = try? Parameters(query, of: route.entry) {
+        if subject == .range, let parameters = try? Parameters(query, of: route.entry) {
             if let prefix = parameters[.prefix] { return key.starts(with: prefix) }
             return KeyRange(start: parameters[.start] ?? [], end: parameters[.end]).contains(key)
         }
         // An import whose client has left goes on with keys that are not known yet.
-        return route.entry.name == "importKeys" && details.changedKeys == nil || details.mayChange(key)
+        return subject == .importedKeys && details.changedKeys == nil || details.mayChange(key)
     }
 }
 
@@ -158,10 +176,10 @@ public struct AuditRecord: Sendable {
 
     /// The namespace that the request creates, deletes, restores or recovers, which affects all its keys.
     private var replacedNamespace: String? {
-        switch request.route?.entry.name {
-        case "deleteNamespace": break
+        switch request.subject {
+        case .deletedNamespace: break
         // 200 is the response to a dry run, and to a change of settings.
-        case "putNamespace", "restoreNamespace", "recoverNamespace": if status == 200 { return nil }
+        case .newNamespace: if status == 200 { return nil }
         default: return nil
         }
         let parts: [ArraySlice<UInt8>] = request.path.split(separator: UInt8(ascii: "/"))
@@ -386,8 +404,7 @@ extension HTTPAPI {
         guard let entry = request.route?.entry else { return request.path }
         guard entry.hasCapture else { return nil }
         guard let captures = captures(of: request.path, on: entry) else { return request.path }
-        let namesToken = entry.name == "getToken" || entry.name == "deleteToken"
-        if namesToken, containsTokenSecret(captures.first) { return nil }
+        if request.subject == .token, containsTokenSecret(captures.first) { return nil }
         return captures.first + (captures.second.map { [UInt8(ascii: "/")] + $0 } ?? [])
     }
 

@@ -7,112 +7,121 @@ import Primitives
 package import Store
 
 extension RouteEntry {
-    static let access: [RouteEntry] =
-        [
-            read("getAuth", "/auth", .authenticated) { _, _ throws(Problem) in
-                .lookup { keyspace, _ in
-                    .json { json in
-                        json.field("enabled", keyspace.access.isEnabled)
-                        json.field("has_administrator", keyspace.access.isBootstrapped)
+    static let access: [RouteEntry] = [
+        authentication, users, people, roles, tokens, rateLimits, quotas, identities,
+    ].flatMap(\.self).scope(.cluster)
+
+    private static let authentication: [RouteEntry] = [
+        read("getAuth", "/auth", .authenticated) { _, _ throws(Problem) in
+            .lookup { keyspace, _ in
+                .json { json in
+                    json.field("enabled", keyspace.access.isEnabled)
+                    json.field("has_administrator", keyspace.access.isBootstrapped)
+                }
+            }
+        },
+        RouteEntry(
+            "switchAuth", .put, "/auth", .of(SetAccessEnabled.self), [.enabled] + Parameter.routing
+        ) { api, request throws(Problem) in
+            guard request.parameters[.enabled] != nil else {
+                throw request.parameters.missing(.enabled, "true or false")
+            }
+            let isEnabled = try request.parameters.flag(.enabled)
+            let warning: String? =
+                isEnabled && api.settings.hasUnpublishedDNS
+                ? "DNS now shows no service: restart the nodes with --dns-publish" : nil
+            return .write(
+                try plan(
+                    SetAccessEnabled { $0.isEnabled = isEnabled }, .put, request, api, allowsHold: false
+                ) {
+                    _ in
+                    .warning(warning, .json { $0.field("enabled", isEnabled) })
+                })
+        }
+        .errors(.noAdministrator),
+        secret(
+            "bootstrap", .post, "/auth/bootstrap", .anonymous, BootstrapAccess.self, createsToken: true,
+            render: { token($0.output, $1) }
+        ) { api, request throws(Problem) in
+            let body = try AuthRequestBody(request, api, ["user", "password"])
+            let user = try body.userName() ?? "root"
+            return (
+                try body.password().map { .plain($0) },
+                { secrets in
+                    BootstrapAccess {
+                        ($0.user, $0.password) = (user, secrets.password)
+                        $0.token = newToken(secrets, name: "bootstrap")
                     }
                 }
-            },
-            RouteEntry(
-                "switchAuth", .put, "/auth", .of(SetAccessEnabled.self), [.enabled] + Parameter.routing
-            ) { api, request throws(Problem) in
-                guard request.parameters[.enabled] != nil else {
-                    throw request.parameters.missing(.enabled, "true or false")
-                }
-                let isEnabled = try request.parameters.flag(.enabled)
-                let warning: String? =
-                    isEnabled && api.settings.hasUnpublishedDNS
-                    ? "DNS now shows no service: restart the nodes with --dns-publish" : nil
-                return .write(
-                    try plan(
-                        SetAccessEnabled { $0.isEnabled = isEnabled }, .put, request, api, allowsHold: false
-                    ) {
-                        _ in
-                        .warning(warning, .json { $0.field("enabled", isEnabled) })
-                    })
-            }
-            .errors(.noAdministrator),
-            secret(
-                "bootstrap", .post, "/auth/bootstrap", .anonymous, BootstrapAccess.self, createsToken: true,
-                render: { token($0.output, $1) }
-            ) { api, request throws(Problem) in
-                let body = try AuthRequestBody(request, api, ["user", "password"])
-                let user = try body.userName() ?? "root"
-                return (
-                    try body.password().map { .plain($0) },
-                    { secrets in
-                        BootstrapAccess {
-                            ($0.user, $0.password) = (user, secrets.password)
-                            $0.token = newToken(secrets, name: "bootstrap")
-                        }
+            )
+        }
+        .readingBody()
+        .errors(.badJSON, .invalid, .alreadyExists),
+        secret(
+            "login", .post, "/auth/login", .authenticated, CreateToken.self, createsToken: true,
+            render: { token($0.output, $1) }
+        ) { api, request throws(Problem) in
+            let body = try AuthRequestBody(request, api, ["user", "password", "ttl"])
+            let ttl = try body.ttl(maxHours: 30 * 24) ?? 12 * 3_600_000
+            let user: String = try body.text("user") ?? ""
+            // Authentication reads it, but does not report a wrong type.
+            _ = try body.text("password")
+            return (
+                nil,
+                { secrets throws(Problem) in
+                    guard user.isEmpty || user == secrets.caller?.user ?? user else {
+                        throw Problem.invalid("password", "is needed to log in as another user")
                     }
-                )
-            }
-            .readingBody()
-            .errors(.badJSON, .invalid, .alreadyExists),
-            secret(
-                "login", .post, "/auth/login", .authenticated, CreateToken.self, createsToken: true,
-                render: { token($0.output, $1) }
-            ) { api, request throws(Problem) in
-                let body = try AuthRequestBody(request, api, ["user", "password", "ttl"])
-                let ttl = try body.ttl(maxHours: 30 * 24) ?? 12 * 3_600_000
-                let user: String = try body.text("user") ?? ""
-                // Authentication reads it, but does not report a wrong type.
-                _ = try body.text("password")
-                return (
-                    nil,
-                    { secrets throws(Problem) in
-                        guard user.isEmpty || user == secrets.caller?.user ?? user else {
-                            throw Problem.invalid("password", "is needed to log in as another user")
-                        }
-                        return CreateToken {
-                            $0.user = secrets.caller?.user ?? ""
-                            $0.token = newToken(secrets, name: "login")
-                            ($0.token.timeToLive, $0.token.isLogin) = (ttl, true)
-                        }
+                    return CreateToken {
+                        $0.user = secrets.caller?.user ?? ""
+                        $0.token = newToken(secrets, name: "login")
+                        ($0.token.timeToLive, $0.token.isLogin) = (ttl, true)
                     }
-                )
+                }
+            )
+        }
+        .carrying(.password)
+        .readingBody()
+        .errors(.badJSON, .invalid, .noAdministrator),
+        secret(
+            "logout", .post, "/auth/logout", .authenticated, RevokeToken.self, createsToken: false,
+            render: { _, _ in .raw(HTTP.Response(status: 204)) }
+        ) { _, _ throws(Problem) in
+            (nil, { secrets in RevokeToken { $0.id = secrets.caller?.token ?? "" } })
+        }
+        .errors(.tokenNotFound, .noAdministrator, .lastAdministrator),
+        read("whoAmI", "/auth/whoami", .authenticated) { _, _ throws(Problem) in
+            .lookup { keyspace, _ in .json { write(reader: keyspace, to: &$0) } }
+        }
+        .sharded(.any)
+        .scope(.namespace),
+        read("checkRight", "/auth/check", .authenticated, [.action, .resource]) {
+            _, request throws(Problem) in
+            let actions = Permission.allowedValues.joined(separator: ", ")
+            guard let action = try request.parameters.text(.action) else {
+                throw request.parameters.missing(.action, "one of \(actions)")
             }
-            .readingBody()
-            .errors(.badJSON, .invalid, .noAdministrator),
-            secret(
-                "logout", .post, "/auth/logout", .authenticated, RevokeToken.self, createsToken: false,
-                render: { _, _ in .raw(HTTP.Response(status: 204)) }
-            ) { _, _ throws(Problem) in
-                (nil, { secrets in RevokeToken { $0.id = secrets.caller?.token ?? "" } })
+            guard let permission = Permission(.text(action)) else {
+                throw request.parameters.invalid(.action, Array(action.utf8), "must be one of \(actions)")
             }
-            .errors(.tokenNotFound, .noAdministrator, .lastAdministrator),
-            read("whoAmI", "/auth/whoami", .authenticated) { _, _ throws(Problem) in
-                .lookup { keyspace, _ in .json { write(reader: keyspace, to: &$0) } }
-            },
-            read("checkRight", "/auth/check", .authenticated, [.action, .resource]) {
-                _, request throws(Problem) in
-                let actions = Permission.allowedValues.joined(separator: ", ")
-                guard let action = try request.parameters.text(.action) else {
-                    throw request.parameters.missing(.action, "one of \(actions)")
-                }
-                guard let permission = Permission(.text(action)) else {
-                    throw request.parameters.invalid(.action, Array(action.utf8), "must be one of \(actions)")
-                }
-                guard let resource = try request.parameters.text(.resource) else {
-                    throw request.parameters.missing(.resource, "for example kv:app/db")
-                }
-                guard let required = RequiredPermission(permission, resource: resource) else {
-                    throw request.parameters.invalid(
-                        .resource, Array(resource.utf8),
-                        "must look like \(AuthRequestBody.resourceExamples), without a namespace")
-                }
-                return .lookup { keyspace, _ in .json { $0.field("allowed", keyspace.allowsReader(required)) }
-                }
-            },
-            audit,
-            owners,
-            accessTransaction,
-        ] + users + people + roles + tokens + rateLimits + quotas + identities
+            guard let resource = try request.parameters.text(.resource) else {
+                throw request.parameters.missing(.resource, "for example kv:app/db")
+            }
+            guard let required = RequiredPermission(permission, resource: resource) else {
+                throw request.parameters.invalid(
+                    .resource, Array(resource.utf8),
+                    "must look like \(AuthRequestBody.resourceExamples), without a namespace")
+            }
+            return .lookup { keyspace, _ in .json { $0.field("allowed", keyspace.allowsReader(required)) }
+            }
+        }
+        .sharded(.any)
+        .scope(.namespace),
+        audit,
+        owners,
+        accessTransaction,
+    ]
+    .setting(.authentication, at: "/auth", nameField: nil, statusFields: ["has_administrator"])
 
     private static let maxTokenHours: Int64 = 87_600
 
@@ -193,6 +202,9 @@ extension RouteEntry {
         }
         .errors(.userNotFound, .noAdministrator, .lastAdministrator),
     ]
+    .setting(
+        .user, at: "/auth/users/{user}",
+        statusFields: ["issuer", "subject", "suspended_at", "has_password", "created_at"])
 
     private static func write(_ shown: ShownUser, to json: inout JSONWriter) {
         let user: AccessUser = shown.user
@@ -262,6 +274,7 @@ extension RouteEntry {
         }
         .errors(.roleNotFound, .roleInUse, .noAdministrator),
     ]
+    .setting(.role, at: "/auth/roles/{role}")
 
     private static func write(_ role: AccessRole, to json: inout JSONWriter) {
         json.field("name", role.name)
@@ -320,6 +333,7 @@ extension RouteEntry {
                 return .json { write(token, to: &$0) }
             }
         }
+        .audited(as: .token)
         .errors(.tokenNotFound),
         write(
             "deleteToken", .delete, "/auth/tokens/{id}", .authenticated,
@@ -330,6 +344,7 @@ extension RouteEntry {
                 return RevokeToken { $0.id = containsTokenSecret(id.utf8) ? "" : id }
             }
         )
+        .audited(as: .token)
         .errors(.tokenNotFound, .noAdministrator, .lastAdministrator),
     ]
 

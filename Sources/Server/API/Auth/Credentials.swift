@@ -6,11 +6,20 @@ import JSON
 package import Primitives
 import Store
 
+/// A credential in the body of a request.
+enum BodyCredential: Sendable {
+    /// A user and a password, which take the place of the `Authorization` header.
+    case password
+    /// An issuer's token, which may be larger than other bodies of anonymous clients.
+    case webToken
+}
+
 extension HTTPAPI {
     /// Returns the credentials in the `Authorization` header, or in the body of a login request.
     package func credentials(of request: HTTP.Request, on route: RouteIndex) -> Credentials {
         let found = credentials(inHeadOf: request)
-        return route.entry.name == Self.login ? credentials(inLogin: request, header: found) : found
+        guard route.entry.properties.credential == .password else { return found }
+        return credentials(inLogin: request, header: found)
     }
 
     /// The credentials in `Authorization`.
@@ -35,18 +44,16 @@ extension HTTPAPI {
         }
     }
 
-    /// The name of the login route, whose request body may hold a password.
-    static let login = "login"
-
     /// The largest body that is parsed for a client that is not authenticated.
     private static let maxAnonymousBody = 16 << 10
 
     /// Rejects a large body on the routes that must parse the body before the client is authenticated.
     func limitAnonymousBody(of request: HTTP.Request, on entry: RouteEntry) throws(Problem) {
         guard request.body.count > Self.maxAnonymousBody,
-            entry.authorization == .anonymous || entry.name == Self.login
+            entry.authorization == .anonymous || entry.properties.credential != nil
         else { return }
-        let limit: Int = Self.maxAnonymousBody + (entry.name == RouteEntry.jwtLogin ? WebToken.maxBytes : 0)
+        let limit: Int =
+            Self.maxAnonymousBody + (entry.properties.credential == .webToken ? WebToken.maxBytes : 0)
         guard request.body.count > limit else { return }
         throw Problem(
             .contentTooLarge, "the body of \(entry.pattern) must be at most \(limit) bytes")

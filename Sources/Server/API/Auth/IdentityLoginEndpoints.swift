@@ -26,15 +26,14 @@ package struct SignOn: Sendable {
 }
 
 extension RouteEntry {
-    static let jwtLogin: String = "loginWithJWT"
-
     static let identityLogins: [RouteEntry] = [
-        login(jwtLogin, "/auth/jwt", ["jwt", "binding"]) { body throws(Problem) in
+        login("loginWithJWT", "/auth/jwt", ["jwt", "binding"]) { body throws(Problem) in
             // A token that was read from a file may end with a newline.
             var text: [UInt8] = Array(try body.required("jwt", maxBytes: .max).utf8)
             while let last = text.last, last <= UInt8(ascii: " ") { text.removeLast() }
             return .token(Redacted(text), binding: try body.text("binding"))
-        },
+        }
+        .carrying(.webToken),
         read("listSignOns", "/auth/sso", .anonymous) { _, _ throws(Problem) in
             .lookup { keyspace, _ in .json { write(signOns: keyspace.access.identities, to: &$0) } }
         },

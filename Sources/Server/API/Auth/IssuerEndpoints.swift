@@ -43,6 +43,7 @@ extension RouteEntry {
         }
         .errors(.issuerNotFound, .noAdministrator, .lastAdministrator),
     ]
+    .setting(.issuer, at: "/auth/issuers/{issuer}", statusFields: ["has_client_secret"])
 
     private static let bindings: [RouteEntry] = [
         list(
@@ -81,6 +82,7 @@ extension RouteEntry {
         }
         .errors(.bindingNotFound, .noAdministrator, .lastAdministrator),
     ]
+    .setting(.binding, at: "/auth/bindings/{binding}")
 
     private static func settingsName(
         _ kind: String, _ request: RequestContext, _ api: HTTPAPI

@@ -31,6 +31,7 @@ extension RouteEntry {
         ) { reply in .json { $0.field("deleted", reply.output.name) } }
         .errors(.noAdministrator),
     ]
+    .setting(.limits, at: "/auth/limits/{user}", nameField: "user")
 
     static let quotas: [RouteEntry] = [
         list(
@@ -50,13 +51,17 @@ extension RouteEntry {
         write(
             "putQuota", .put, "/auth/quotas/{prefix...}", PutQuota.self, isFenced: false
         ) { reply in .json(reply.output.isNew ? 201 : 200) { $0.fields(reply.action.quota) } }
+        .sharded(.all)
         .errors(.noAdministrator, .invalid),
         write(
             "deleteQuota", .delete, "/auth/quotas/{prefix...}", DeleteQuota.self,
             isFenced: false
         ) { reply in .json { $0.field("deleted", reply.output.name) } }
+        .sharded(.all)
         .errors(.noAdministrator),
     ]
+    .scope(.namespace)
+    .setting(.quota, at: "/auth/quotas/{prefix...}", nameField: "prefix", statusFields: ["bytes"])
 
     private static func write(quota: Quota, to json: inout JSONWriter) {
         json.fields(quota)

@@ -30,6 +30,7 @@ extension RouteEntry {
         .readingBody()
         .errors(.badJSON, .invalid),
     ]
+    .scope(.cluster)
 }
 
 extension HTTPAPI {

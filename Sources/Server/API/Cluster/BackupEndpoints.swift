@@ -102,6 +102,7 @@ extension RouteEntry {
         .parameter(.timeout, .longTimeout)
         .errors(.snapshotNotFound, .storageFull),
     ]
+    .scope(.namespace)
 
     private static func backup(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,

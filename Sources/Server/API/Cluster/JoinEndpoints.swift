@@ -41,6 +41,7 @@ extension RouteEntry {
         joinRoute("getAuthorities", .get, "/ca", .anonymous, [.history]) { _, request throws(Problem) in
             .authorities(withHistory: try request.parameters.flag(.history))
         }
+        .priority(.administration)
         .errors(.featureDisabled),
         joinRoute(
             "makeJoinToken", .post, "/auth/join-tokens", .admin(.auth), Parameter.routing, tokenCreation
@@ -48,6 +49,7 @@ extension RouteEntry {
         .readingBody()
         .errors(.badJSON, .invalid, .memberNotFound, .noAdministrator),
         joinRoute("joinCluster", .post, "/join", .anonymous, Parameter.routing, admission)
+            .priority(.administration)
             .readingBody()
             .errors(
                 .badJSON, .invalid, .permissionDenied, .featureDisabled, .alreadyExists, .unsafeMembership),
@@ -58,11 +60,13 @@ extension RouteEntry {
             }
             return .certify(publicKey: Array(key.utf8))
         }
+        .priority(.administration)
         .readingBody()
         .errors(
             .badJSON, .invalid, .featureDisabled, .memberNotFound, .notLeader, .noLeader, .noQuorum,
             .upgradeUnfinished),
     ]
+    .scope(.cluster)
 
     private static func joinRoute(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,

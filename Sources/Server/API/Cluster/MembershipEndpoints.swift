@@ -96,6 +96,7 @@ extension RouteEntry {
         .readingBody()
         .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
     ]
+    .scope(.unsupported)
 
     private static func change(
         _ name: String, _ method: HTTP.Method, _ pattern: String,

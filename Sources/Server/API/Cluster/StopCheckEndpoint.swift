@@ -70,6 +70,8 @@ extension RouteEntry {
         }
         .errors(.memberNotFound, .unsafeStop, .noLeader, .noQuorum)
     ]
+    // The check covers all namespaces.
+    .scope(.cluster)
 }
 
 extension HTTPAPI {

@@ -88,9 +88,11 @@ extension RouteEntry {
                         timeout: api.settings.limits.timeout),
                     traits: request.traits, target: request.target))
         }
+        .priority(.administration)
         .parameter(.by, .init(.choice(TopQuery.Grouping.allCases.map(\.rawValue)), default: "source"))
         .parameter(.limit, .init(.count(upTo: TopQuery.maxLimit), default: "\(TopQuery.defaultLimit)"))
     ]
+    .scope(.cluster)
 }
 
 extension HTTPAPI {

@@ -34,10 +34,14 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planTransitions(request)
         }
+        .diagnostic()
+        .scope(.namespace)
+        .countedAsWatch()
         .parameter(.wait, .streamDuration)
         .parameter(.after, .streamPosition)
         .errors(.compacted, .tooManyWatchers),
     ]
+    .scope(.cluster)
 }
 
 /// A request to stream a node's state transitions.

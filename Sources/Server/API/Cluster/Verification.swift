@@ -91,6 +91,7 @@ extension RouteEntry {
         .parameter(.timeout, .longTimeout)
         .errors(.upgradeUnfinished, .noLeader, .noQuorum)
     ]
+    .scope(.namespace)
 }
 
 extension HTTPAPI {

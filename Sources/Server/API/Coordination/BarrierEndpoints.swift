@@ -41,6 +41,7 @@ extension RouteEntry {
             "leaveBarrier", .post, "/barriers/{barrier}/leave", LeaveBarrier.self,
             isFenced: false, render: render
         )
+        .releasing()
         .errors(.barrierNotFound, .barrierBroken, .notArrived),
         write(
             "resetBarrier", .post, "/barriers/{barrier}/reset", ResetBarrier.self,
@@ -53,6 +54,15 @@ extension RouteEntry {
         )
         .errors(.barrierNotFound),
     ]
+    .scope(.namespace)
+    .sharded(.byName)
+    .plannedOnAnyThread()
+    .setting(
+        .barrier, at: "/barriers/{barrier}",
+        statusFields: [
+            "generation", "arrived", "open", "broken", "broken_by", "released_generation", "left",
+            "created_at", "members",
+        ])
 
     private static func render<A: Action>(_ reply: Reply<A>) -> ResponseBody
     where A.Output == BarrierOutcome {

@@ -1,5 +1,6 @@
 // Partition group routes and their responses.
 
+import Admission
 import HTTP
 import JSON
 import Primitives
@@ -44,6 +45,7 @@ extension RouteEntry {
                 }
             }.awaiting(.member(worker, of: name))
         }
+        .priority(.renewal)
         .parameter(.after, .init(.nonNegative))
         .errors(.groupNotFound, .notAMember, .memberFenced),
         read("checkPartition", "/groups/{group}/check", .read(.groups), [.partition, .token]) {
@@ -66,16 +68,19 @@ extension RouteEntry {
             "joinGroup", .post, "/groups/{group}/join", ClaimMembership.self, isFenced: false,
             allowsHold: true, render: render
         )
+        .registering()
         .errors(.groupNotFound, .notAMember, .memberFenced, .leaseNotFound, .grantEnded),
         write(
             "syncGroup", .post, "/groups/{group}/sync", SyncMembership.self, isFenced: false,
             render: render
         )
+        .renewing()
         .errors(.groupNotFound, .notAMember, .otherGeneration, .memberFenced, .leaseNotFound),
         write(
             "leaveGroup", .post, "/groups/{group}/leave", ReleaseMembership.self, isFenced: false,
             render: render
         )
+        .releasing()
         .errors(.groupNotFound, .notAMember, .memberFenced, .leaseNotFound),
         write(
             "deleteGroup", .delete, "/groups/{group}", DeleteGroup.self, isFenced: false,
@@ -83,6 +88,12 @@ extension RouteEntry {
         )
         .errors(.groupNotFound),
     ]
+    .scope(.namespace)
+    .sharded(.never(resources: "groups"))
+    .plannedOnAnyThread()
+    .setting(
+        .group, at: "/groups/{group}",
+        statusFields: ["generation", "settled", "moving", "created_at", "members", "owners"])
 
     private static func render<A: Action>(_ reply: Reply<A>) -> ResponseBody where A.Output == GroupOutcome {
         switch reply.output {

@@ -45,6 +45,7 @@ extension RouteEntry {
                 RenewLease(id: try leaseID(request), timeToLive: try api.timeToLive(request.parameters)),
                 request)
         }
+        .renewing()
         .parameter(.ttl, .init(.leaseTTL))
         .errors(.leaseNotFound, .grantEnded),
         write(
@@ -54,8 +55,12 @@ extension RouteEntry {
             try api.holding(
                 try api.change(RenewLease(id: try leaseID(request), timeToLive: nil), request), request)
         }
+        .holdingOpen()
+        .renewing()
         .errors(.leaseNotFound),
     ]
+    .scope(.namespace)
+    .plannedOnAnyThread()
 
     private static func leaseID(_ request: RequestContext) throws(Problem) -> String {
         let id = try request.name("lease id")

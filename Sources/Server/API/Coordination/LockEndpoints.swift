@@ -35,6 +35,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.renew(.lock, request)
         }
+        .renewing()
         .errors(.notHolder),
         write(
             "releaseLock", .post, "/locks/{name}/release", .of(ReleaseLock.self, .lock),
@@ -42,6 +43,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.release(.lock, request)
         }
+        .releasing()
         .errors(.notHolder),
         read("checkLock", "/locks/{name}/check", .read(.locks), [.token]) { api, request throws(Problem) in
             try api.check(.lock, request)
@@ -53,6 +55,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planLockWatch(.lock, request)
         }
+        .countedAsWatch()
         .parameter(.wait, .streamDuration)
         .parameter(.limit, .init(.count(upTo: 100), default: "100"))
         .errors(.compacted, .tooManyWatchers),
@@ -88,6 +91,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.renew(.election, request)
         }
+        .renewing()
         .errors(.notHolder),
         write(
             "resign", .post, "/elections/{name}/resign", .of(ReleaseLock.self, .election),
@@ -95,6 +99,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.release(.election, request)
         }
+        .releasing()
         .errors(.notHolder),
         RouteEntry(
             "watchElection", .get, "/elections/{name}/watch", .watch(.elections),
@@ -102,6 +107,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planLockWatch(.election, request)
         }
+        .countedAsWatch()
         .parameter(.wait, .streamDuration)
         .parameter(.limit, .init(.count(upTo: 100), default: "100"))
         .errors(.compacted, .tooManyWatchers),
@@ -142,6 +148,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.renew(.semaphore, request)
         }
+        .renewing()
         .errors(.notHolder),
         write(
             "releaseSemaphore", .post, "/semaphores/{name}/release", .of(ReleaseLock.self, .semaphore),
@@ -149,8 +156,17 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.release(.semaphore, request)
         }
+        .releasing()
         .errors(.notHolder),
     ]
+    .scope(.namespace)
+    .sharded(.byName)
+    .plannedOnAnyThread()
+    .setting(
+        .semaphore, at: "/semaphores/{name}",
+        statusFields: [
+            "held", "available", "holders", "holder_count", "closed", "closed_ms", "queue", "queue_length",
+        ])
 }
 
 extension HTTPAPI {

@@ -54,10 +54,13 @@ extension RouteEntry {
         write("acknowledgeMessage", .post, "/queues/{queue}/ack", AcknowledgeMessage.self) { reply in
             .fields(reply.output) { $0.field("acknowledged", true) }
         }
+        .releasing()
         .errors(.queueNotFound, .receiptExpired),
         write("returnMessage", .post, "/queues/{queue}/nack", RequeueMessage.self)
+            .releasing()
             .errors(.queueNotFound, .receiptExpired),
         write("extendMessage", .post, "/queues/{queue}/extend", ExtendMessage.self)
+            .renewing()
             .parameter(
                 .visibility, .init(.duration(1...Store.Limits.queueMilliseconds), .requiredButUndeclared)
             )
@@ -67,6 +70,15 @@ extension RouteEntry {
         write("deleteQueue", .delete, "/queues/{queue}", DeleteQueue.self)
             .errors(.queueNotFound),
     ]
+    .scope(.namespace)
+    .sharded(.byName)
+    .plannedOnAnyThread()
+    .setting(
+        .queue, at: "/queues/{queue}",
+        statusFields: [
+            "created_at", "ready", "in_flight", "delayed", "dead", "dropped", "expired", "oldest_age_ms",
+            "oldest_enqueued_at",
+        ])
 
     private static func write(listed queue: Queue, to json: inout JSONWriter) {
         json.field("name", queue.name)

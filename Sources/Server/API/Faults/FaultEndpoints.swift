@@ -58,6 +58,7 @@ extension RouteEntry {
         .unlogged()
         .errors(.featureDisabled, .faultNotFound),
     ]
+    .scope(.cluster)
 
     private static func fault(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,

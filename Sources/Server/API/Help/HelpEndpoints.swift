@@ -18,7 +18,8 @@ extension RouteEntry {
                 : api.plainText(Help.withPermissions(Help.cheatSheet(api.settings), topic: ""), request)
             response.addField("Vary", "Accept" as StaticString)
             return response
-        },
+        }
+        .scope(.unsupported),
         document("help", "/help", .anonymous) { api, request in
             api.plainText(Help.overview, request)
         },
@@ -66,6 +67,7 @@ extension RouteEntry {
             api.document(request) { api.write(infoTo: &$0) }
         },
     ]
+    .scope(.cluster)
 }
 
 extension HTTPAPI {

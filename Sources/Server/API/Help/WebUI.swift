@@ -92,6 +92,7 @@ extension RouteEntry {
             .response(try WebUI.response(path, to: request.http))
         }
     }
+    .scope(.cluster)
 
     static let webUI: [RouteEntry] = [
         RouteEntry("pageRedirect", .get, "/ui", .anonymous, []) { _, _ in .response(WebUI.redirect) },
@@ -103,4 +104,5 @@ extension RouteEntry {
         }
         .errors(.noSuchRoute),
     ]
+    .scope(.unsupported)
 }

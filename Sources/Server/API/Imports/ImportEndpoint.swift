@@ -12,10 +12,13 @@ extension RouteEntry {
             api, request throws(Problem) in
             try api.planImport(request)
         }
+        .audited(as: .importedKeys)
         .readingBody()
         .parameter(.mode, .init(.choice(["upsert", "create"]), default: "upsert"))
         .errors(.invalid)
     ]
+    .scope(.namespace)
+    .plannedOnAnyThread()
 }
 
 extension HTTPAPI {

@@ -11,10 +11,7 @@ extension RouteEntry {
             api, request throws(Problem) in
             try api.planCompact(request)
         }
-        .errors(.futureRevision, .compacted)
-    ]
-
-    static let retention: [RouteEntry] = [
+        .errors(.futureRevision, .compacted),
         RouteEntry("compaction", .get, "/compaction", .read(.cluster), Parameter.freshness) {
             api, request throws(Problem) in
             try api.planCompaction(request)
@@ -25,8 +22,15 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planChangeCompaction(request)
         }
+        .sharded(.all)
         .errors(.invalid),
     ]
+    .scope(.namespace)
+    .setting(
+        .compaction, at: "/compaction", nameField: nil,
+        statusFields: [
+            "revision", "compact_revision", "oldest_time", "time", "changes", "old_versions", "old_bytes",
+        ])
 }
 
 extension HTTPAPI {

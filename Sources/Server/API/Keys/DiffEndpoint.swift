@@ -13,8 +13,11 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planDiff(request)
         }
+        // The cursor replaces the required `from`, so the request cannot be parsed without it.
+        .sharded(.byRange)
         .errors(.badKey, .compacted)
     ]
+    .scope(.namespace)
 }
 
 /// A query for the changes between two revisions.

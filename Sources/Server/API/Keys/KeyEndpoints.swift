@@ -19,6 +19,8 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planPut(request)
         }
+        .audited(as: .key)
+        .conditional()
         .readingBody()
         .parameter(.ttl, .init(.leaseTTL))
         .errors(.badKey, .leaseNotFound, .alreadyExists, .lengthRequired, .preconditionFailed, .lockHeld),
@@ -28,11 +30,14 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planDelete(request)
         }
+        .audited(as: .key)
+        .conditional()
         .errors(.badKey, .keyNotFound, .preconditionFailed),
         RouteEntry("incrementKey", .post, "/kv/{key...}", .write(.kv), [.op, .by] + Parameter.fenced) {
             api, request throws(Problem) in
             try api.planIncrement(request)
         }
+        .audited(as: .key)
         .errors(.badKey, .invalid),
         RouteEntry(
             "listKeys", .get, "/kv", .read(.kv, .some),
@@ -50,6 +55,10 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planDeleteRange(request)
         }
+        .audited(as: .range)
         .errors(.badKey),
     ]
+    .scope(.namespace)
+    .sharded(.byName)
+    .plannedOnAnyThread()
 }

@@ -20,8 +20,10 @@ extension RouteEntry {
             api, request throws(Problem) in
             try api.write(
                 .operation(.coordinate(.cancel(try reference(request)))), .request(request.capture), request)
-        },
+        }
+        .releasing(),
     ]
+    .scope(.namespace)
 
     private static func reference(_ request: RequestContext) throws(Problem) -> RequestReference {
         let name = try request.name("request id")

@@ -33,6 +33,7 @@ extension RouteEntry {
         }
         .errors(.eventNotFound),
     ]
+    .scope(.unsupported)
 }
 
 /// An event request.

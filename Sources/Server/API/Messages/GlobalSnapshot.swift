@@ -21,6 +21,7 @@ extension RouteEntry {
         .unlogged()
         .errors(.contentTooLarge)
     ]
+    .scope(.namespace)
 }
 
 extension HTTPAPI {

@@ -30,6 +30,7 @@ extension RouteEntry {
                 ?? parameters.preferredWait
             return .inbox(query)
         }
+        .audited(as: .inbox)
         .parameter(.wait, .cappedWait)
         .parameter(.max, .init(.count(upTo: 1_000), default: "10"))
         .errors(.participantNotFound),
@@ -44,6 +45,8 @@ extension RouteEntry {
                 wait: end.wait)
             return .inbox(query)
         }
+        .audited(as: .inbox)
+        .countedAsWatch()
         .parameter(.wait, .streamDuration)
         .errors(.participantNotFound, .tooManyWatchers),
         local(
@@ -62,9 +65,12 @@ extension RouteEntry {
                     participant: HTTPAPI.inbox(try request.name("participant name")), id: RequestID(id),
                     includesEarlier: last != nil, channel: try api.channel(parameters)))
         }
+        .releasing()
         .unlogged()
         .errors(.participantNotFound),
     ]
+    .scope(.namespace)
+    .sharded(.byParticipant)
 
     private static func inboxQuery(_ api: HTTPAPI, _ request: RequestContext) throws(Problem) -> InboxQuery {
         enum Acknowledgement: String { case auto, none }

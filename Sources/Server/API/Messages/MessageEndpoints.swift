@@ -35,9 +35,11 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planBroadcast(request)
         }
+        .scope(.unsupported)
         .readingBody()
         .errors(.queueFull),
     ]
+    .scope(.namespace)
 }
 
 /// The values of `wait` when sending a message.

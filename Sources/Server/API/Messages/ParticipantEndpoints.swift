@@ -13,7 +13,7 @@ extension RouteEntry {
         ) {
             $0.participants(after: $1, limit: $2)
         }
-        .mergingShards(),
+        .mergingShards(by: "participant"),
         // A new or moving participant gets the receiving node as its home.
         write(
             "registerParticipant", .put, "/participants/{participant}", .of(RegisterParticipant.self),
@@ -32,6 +32,7 @@ extension RouteEntry {
             return try api.applyingHoldParameter(
                 try api.write(.operation(.act(action)), .participant, request), request)
         }
+        .registering()
         .errors(.grantEnded),
         read("getParticipant", "/participants/{participant}", .read(.participants)) {
             api, request throws(Problem) in
@@ -55,6 +56,7 @@ extension RouteEntry {
             }
             return try api.write(.operation(.act(action)), .participant, request)
         }
+        .registering()
         .errors(.participantNotFound),
         RouteEntry(
             "readParticipantState", .get, "/participants/{participant}/state", .read(.participants),
@@ -83,6 +85,8 @@ extension RouteEntry {
             .badJSON, .invalid, .participantNotFound, .messageNotFound, .queueFull, .quotaExceeded, .txnFailed
         ),
     ]
+    .scope(.namespace)
+    .sharded(.byParticipant)
 }
 
 extension HTTPAPI {

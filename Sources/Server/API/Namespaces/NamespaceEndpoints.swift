@@ -23,6 +23,7 @@ extension RouteEntry {
         }
         .errors(.namespaceNotFound),
         place("putNamespace", .put)
+            .audited(as: .newNamespace)
             .readingBody().errors(.badJSON, .invalid, .memberNotFound, .alreadyExists),
         place("changeNamespace", .patch)
             .readingBody()
@@ -46,8 +47,16 @@ extension RouteEntry {
                     }
                 })
         }
+        .audited(as: .deletedNamespace)
         .errors(.namespaceNotFound),
     ]
+    .scope(.cluster)
+    .setting(
+        .namespace, at: "/ns/{namespace}",
+        statusFields: [
+            "state", "joining", "leaving", "reason", "group", "groups", "created_at", "used_bytes",
+            "availability", "leader", "size_bytes", "requests_per_second",
+        ])
 
     private static func place(_ name: String, _ method: HTTP.Method) -> RouteEntry {
         write(name, method, "/ns/{namespace}", .of(PutNamespace.self)) { (reply: Reply<PutNamespace>) in

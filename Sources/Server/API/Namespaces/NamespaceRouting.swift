@@ -1,63 +1,14 @@
-// Decides who serves a request under `/ns/NAME/`, and how it is passed to another node.
+// Decides how a request under `/ns/NAME/` is passed to another node.
 
 package import HTTP
 import JSON
 package import Primitives
 
-/// The part of the cluster to which a route belongs.
-package enum RouteScope: Sendable, Equatable {
-    /// Each namespace has its own resource at this path.
-    case namespace
-    /// A probe or the metrics of a namespace's replica, which must work before the namespace does.
-    case replica
-    /// All namespaces share the resource, so the prefix is ignored. A client then needs only one base URL.
-    case cluster
-    /// The resource exists only in the default namespace. Ignoring the prefix would suggest isolation.
-    case unsupported
-
-    private static let namespaced: Set<Substring> = [
-        "kv", "txn", "watch", "diff", "compact", "compaction", "requests", "leases", "locks", "elections",
-        "semaphores", "queues", "barriers", "groups", "tasks", "workers", "schedules", "jobs", "snapshots",
-        "cluster", "leader", "raft", "transitions", "verify", "services", "discovery", "topics",
-        "messages", "inbox", "participants",
-    ]
-
-    /// `path` is the path within the namespace.
-    package init(_ method: HTTP.Method, _ path: ArraySlice<UInt8>) {
-        if path.starts(with: "/kv/".utf8) {
-            self = .namespace
-            return
-        }
-        // Decode the path as the router does, so that an unusual spelling gets the same scope.
-        let segments = path.dropFirst().split(
-            separator: UInt8(ascii: "/"), maxSplits: 2, omittingEmptySubsequences: false
-        )
-        .map { String(decoding: PercentEncoding.decode($0) ?? [], as: UTF8.self)[...] }
-        self =
-            switch segments.first ?? "" {
-            case let first where Self.namespaced.contains(first): .namespace
-            case "metrics" where segments.dropFirst().first == "cluster": .unsupported
-            // These routes authenticate, so they need the namespace's current permissions.
-            case "metrics" where segments.count > 1: .namespace
-            case "readyz", "health", "metrics": .replica
-            // The stop check covers all namespaces.
-            case "members" where method.isSafe && segments.count > 2: .cluster
-            case "members": method.isSafe ? .namespace : .unsupported
-            case "auth":
-                ["quotas", "owners", "check", "whoami"].contains(segments.dropFirst().first)
-                    ? .namespace : .cluster
-            case "state" where segments.dropFirst() == ["snapshot"]: .namespace
-            case "", "broadcast", "events", "state", "peer", "api", "ui": .unsupported
-            // The namespace's own error shows the right call, which must stay in the namespace.
-            case let first where GuessRule.foreignRoots.contains(first): .namespace
-            default: .cluster
-            }
-    }
-}
-
 extension HTTPAPI {
     /// The header that lists the base URLs of a namespace's replicas in a redirect.
     package static let replicasHeader: StaticString = "Parley-Replicas"
+
+    private static let diagnosticRoots: PathRoots = PathRoots(whereAll: \.isDiagnostic)
 
     /// Returns the error for a request whose `Origin` is not allowed; nil if it is.
     package func originProblem(of request: HTTP.Request) -> Problem? {
@@ -85,8 +36,7 @@ extension HTTPAPI {
 
     /// Whether a request needs a replica that keeps up with its leader.
     package func needsCurrentReplica(_ request: HTTP.Request) -> Bool {
-        let diagnostics: [StaticString] = ["/raft", "/cluster", "/transitions", "/metrics"]
-        if diagnostics.contains(where: request.hasPathPrefix) { return false }
+        if Self.diagnosticRoots.contains(request) { return false }
         guard request.method.isSafe, let query = try? Query(parsing: request.query) else { return true }
         return query["consistency"]?.text != "stale" || query["max_lag"] != nil
             || query["min_revision"] != nil
@@ -95,7 +45,7 @@ extension HTTPAPI {
     /// Whether the response may take arbitrarily long, because the request waits for an event or is a stream.
     package func isLongLived(_ request: HTTP.Request) -> Bool {
         if request.fieldText("prefer")?.contains("wait") == true { return true }
-        if !request.path.starts(with: "/kv/".utf8), request.path.suffix(5).elementsEqual("/hold".utf8) {
+        if !request.path.starts(with: "/kv/".utf8), route(of: request)?.entry.properties.holdsOpen == true {
             return true
         }
         guard !request.query.isEmpty, let query = try? Query(parsing: request.query) else { return false }
@@ -112,11 +62,7 @@ extension HTTPAPI {
 
     /// Whether the response is a stream that counts as one of the client's watches.
     package func isWatch(_ request: HTTP.Request) -> Bool {
-        guard !request.path.starts(with: "/kv/".utf8), let pattern = route(of: request)?.entry.pattern else {
-            return false
-        }
-        return pattern.hasPrefix("/watch") || pattern.hasSuffix("/watch") || pattern == "/transitions"
-            || pattern.hasSuffix("/stream")
+        !request.path.starts(with: "/kv/".utf8) && route(of: request)?.entry.properties.isWatch == true
     }
 
     /// Redirects a request to the first of a namespace's replicas. `request` has the path within the

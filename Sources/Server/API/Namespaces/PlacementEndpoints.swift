@@ -25,6 +25,8 @@ extension RouteEntry {
         .readingBody()
         .errors(.badJSON, .invalid),
     ]
+    .scope(.cluster)
+    .setting(.placement, at: "/placement", nameField: nil, statusFields: ["nodes", "moves"])
 
     /// Plans `PATCH /members/{name}` with the field `drain`.
     static func planDrain(_ name: String, _ isDraining: Bool, _ request: RequestContext, _ api: HTTPAPI)

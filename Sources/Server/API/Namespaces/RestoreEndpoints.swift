@@ -63,6 +63,7 @@ extension RouteEntry {
         ) {
             target, body throws(Problem) in try restoreStep(target, body)
         }
+        .audited(as: .newNamespace)
         .readingBody()
         .errors(.featureDisabled, .backupNotFound, .backupInvalid, .backupUnavailable),
         read("getRestore", "/ns/{namespace}/restore", .read(.cluster)) { _, request throws(Problem) in
@@ -105,8 +106,10 @@ extension RouteEntry {
         .errors(.restoreNotFound, .restoreConflict, .backupInvalid, .quotaExceeded, .upgradeUnfinished)
         .errors(.namespaceUnavailable, .noLeader, .noQuorum, .outcomeUnknown),
         start("recoverNamespace", "/ns/{namespace}/recover", []) { _, _ in .recover }
+            .audited(as: .newNamespace)
             .readingBody(),
     ]
+    .scope(.cluster)
 
     private static func start(
         _ name: String, _ pattern: String, _ members: [String],

@@ -1,5 +1,6 @@
 // Routes for a node's view of itself and the cluster, its probes, and leadership transfers.
 
+import Admission
 import HTTP
 import Primitives
 import Store
@@ -20,13 +21,18 @@ extension RouteEntry {
             try request.parameters.require(.watch, for: .from, .after, .max, .wait)
             return try api.planLocal(.state(node: node), request)
         }
+        .scope(.unsupported)
         .parameter(.wait, .streamDuration)
         .parameter(.after, .streamPosition)
         .errors(.memberNotFound, .compacted, .tooManyWatchers),
-        local("gossip", .get, "/gossip", .read(.cluster), view: .gossip),
-        local("detector", .get, "/detector", .read(.cluster), view: .detector),
-        local("doctor", .get, "/doctor", .read(.cluster), view: .doctor),
-        local("cluster", .get, "/cluster", .read(.cluster), Parameter.freshness, view: .cluster),
+        local("gossip", .get, "/gossip", .read(.cluster), view: .gossip)
+            .scope(.cluster),
+        local("detector", .get, "/detector", .read(.cluster), view: .detector)
+            .scope(.cluster),
+        local("doctor", .get, "/doctor", .read(.cluster), view: .doctor)
+            .scope(.cluster),
+        local("cluster", .get, "/cluster", .read(.cluster), Parameter.freshness, view: .cluster)
+            .diagnostic(),
         local("members", .get, "/members", .read(.cluster), Parameter.freshness, view: .members),
         local("member", .get, "/members/{name}", .read(.cluster), Parameter.freshness) {
             _, request throws(Problem) in
@@ -54,12 +60,14 @@ extension RouteEntry {
         .unlogged()
         .parameter(.wait, .init(.timeout))
         .errors(.memberNotFound, .transferRefused),
-        local("raft", .get, "/raft", .read(.cluster), Parameter.freshness, view: .raft),
+        local("raft", .get, "/raft", .read(.cluster), Parameter.freshness, view: .raft)
+            .diagnostic(),
         local("raftLog", .get, "/raft/log", .admin(.cluster), [.from, .limit]) { _, request throws(Problem) in
             .raftLog(
                 from: try request.parameters.number(.from, in: 1...(.max)).map { LogIndex($0) },
                 limit: try recordLimit(request))
         }
+        .diagnostic()
         .parameter(.from, .startPosition),
         local("raftTransitions", .get, "/raft/transitions", .read(.cluster), [.limit, .wait]) {
             api, request throws(Problem) in
@@ -67,44 +75,67 @@ extension RouteEntry {
                 limit: try recordLimit(request),
                 wait: try request.parameters.duration(.wait, maximum: api.settings.limits.maximumWait))
         }
+        .diagnostic()
         .parameter(.wait, .cappedWait),
     ]
+    .scope(.namespace)
 
     static let probes: [RouteEntry] = [
         local("livez", .get, "/livez", .anonymous, [.verbose, .exclude]) { _, request throws(Problem) in
             .probe(try probe(.livez, request))
-        },
+        }
+        .priority(.probe),
         local("livezCheck", .get, "/livez/{check}", .anonymous) { _, request throws(Problem) in
             .probe(try probe(.livez, request))
         }
+        .priority(.probe)
         .errors(.noSuchRoute),
         local("readyz", .get, "/readyz", .anonymous, [.verbose, .exclude]) { _, request throws(Problem) in
             .probe(try probe(.readyz, request))
-        },
+        }
+        .scope(.replica)
+        .priority(.probe),
         local("readyzCheck", .get, "/readyz/{check}", .anonymous) { _, request throws(Problem) in
             .probe(try probe(.readyz, request))
         }
+        .scope(.replica)
+        .priority(.probe)
         .errors(.noSuchRoute),
         local("startupz", .get, "/startupz", .anonymous, [.verbose, .exclude]) { _, request throws(Problem) in
             .probe(try probe(.startupz, request))
-        },
+        }
+        .priority(.probe),
         local("startupzCheck", .get, "/startupz/{check}", .anonymous) { _, request throws(Problem) in
             .probe(try probe(.startupz, request))
         }
+        .priority(.probe)
         .errors(.noSuchRoute),
         local("health", .get, "/health", .anonymous, [.full]) { _, request throws(Problem) in
             .health(full: try request.parameters.flag(.full) || accepts("application/health+json", request))
-        },
+        }
+        .scope(.replica)
+        .priority(.probe),
         local("metrics", .get, "/metrics", .anonymous) { _, request in
             .metrics(openMetrics: accepts("application/openmetrics-text", request))
-        },
-        local("metricsHistory", .get, "/metrics/history", .authenticated, view: .metricsHistory),
-        local("clusterMetrics", .get, "/metrics/cluster", .read(.cluster), view: .clusterMetrics),
+        }
+        .diagnostic()
+        .scope(.replica)
+        .priority(.probe),
+        // These routes authenticate, so they need the namespace's current permissions.
+        local("metricsHistory", .get, "/metrics/history", .authenticated, view: .metricsHistory)
+            .diagnostic()
+            .scope(.namespace),
+        local("clusterMetrics", .get, "/metrics/cluster", .read(.cluster), view: .clusterMetrics)
+            .diagnostic()
+            .scope(.unsupported),
         RouteEntry("workMetrics", .get, "/metrics/work", .authenticated, Parameter.freshness) {
             api, request throws(Problem) in
             try api.planWorkMetrics(request)
-        },
+        }
+        .diagnostic()
+        .scope(.namespace),
     ]
+    .scope(.cluster)
 
     private static func accepts(_ type: String, _ request: RequestContext) -> Bool {
         request.http.fieldText("accept")?.lowercased().contains(type) ?? false

@@ -72,9 +72,9 @@ extension HTTPAPI {
             let entry = route(of: request)?.entry, !entry.properties.readsBody
         else { return nil }
         var moved: HTTP.Request = request
-        if let kind = entry.settingKind, request.method == .put || request.method == .patch {
+        if let setting = entry.properties.setting, request.method == .put || request.method == .patch {
             let name: [UInt8] = capture(of: request, on: entry) ?? []
-            moved.body = kind.settings(in: request.body, of: name) ?? request.body
+            moved.body = setting.settings(in: request.body, of: name) ?? request.body
         }
         do { try BodyParameters.move(in: &moved, on: entry) } catch { return nil }
         return moved

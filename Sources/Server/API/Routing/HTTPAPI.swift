@@ -105,10 +105,7 @@ public struct HTTPAPI: Sendable {
         }
     }
 
-    private static let dataPrefixes: [StaticString] = [
-        "/kv", "/txn", "/leases", "/locks", "/elections", "/semaphores", "/queues", "/tasks", "/jobs",
-        "/services", "/groups", "/barriers", "/watch", "/topics",
-    ]
+    private static let dataRoots: PathRoots = PathRoots(whereAll: \.isPlannedOnAnyThread)
 
     private var storage: Storage
 
@@ -116,12 +113,9 @@ public struct HTTPAPI: Sendable {
     public var settings: Settings { storage.settings }
     var origins: OriginRules { storage.origins }
 
-    /// Creates the API and its router.
+    /// Creates the API.
     public init(settings: Settings) {
-        let routes = RouteEntry.all.enumerated().map { routeIndex, entry in
-            HTTP.Route(entry.method, entry.pattern, RouteIndex(number: routeIndex))
-        }
-        storage = Storage(settings, OriginRules(settings), Router(routes))
+        storage = Storage(settings, OriginRules(settings), RouteEntry.router)
     }
 
     /// Returns the API whose links lead into a namespace or shard.
@@ -165,7 +159,7 @@ public struct HTTPAPI: Sendable {
 
     /// Whether any thread may plan a request: the plan is small, and needs neither the members nor a file.
     public func isDataRequest(_ request: HTTP.Request) -> Bool {
-        Self.dataPrefixes.contains(where: request.hasPathPrefix)
+        request.hasPathPrefix("/kv") || Self.dataRoots.contains(request)
     }
 
     private func plan(
@@ -188,11 +182,12 @@ public struct HTTPAPI: Sendable {
                 if defersBody { return .deferred(match.handler) }
             }
             let hasCapture = match.handler.entry.hasCapture
-            if let kind = match.handler.entry.settingKind, request.method == .put || request.method == .patch
+            if request.method == .put || request.method == .patch,
+                let setting = match.handler.entry.properties.setting
             {
                 let name: [UInt8] = hasCapture ? captures.first : []
                 var reduced: HTTP.Request = request
-                reduced.body = kind.settings(in: request.body, of: name) ?? request.body
+                reduced.body = setting.settings(in: request.body, of: name) ?? request.body
                 return try plan(match.handler, capture: name, request: reduced, traits: &traits)
             }
             return try plan(

@@ -18,8 +18,6 @@ public struct RouteIndex: Hashable, Sendable {
     static let putKey: RouteIndex = named("putKey")
     static let deleteKey: RouteIndex = named("deleteKey")
     static let incrementKey: RouteIndex = named("incrementKey")
-    static let readInbox: RouteIndex = named("readInbox")
-    static let streamInbox: RouteIndex = named("streamInbox")
     static let leader: RouteIndex = named("leader")
 
     private static func named(_ name: String) -> RouteIndex {
@@ -42,15 +40,6 @@ public final class RouteEntry: Sendable {
         var specificErrors: [ProblemCode] = []
     }
 
-    struct Properties {
-        /// If not, the body may carry the parameters.
-        var readsBody: Bool = false
-        /// Whether a namespace with shards serves this list by merging theirs.
-        var mergesShards: Bool = false
-        /// Set for the routes that don't go through the log, and would otherwise ignore the header.
-        var rejectsIdempotencyKey: Bool = false
-    }
-
     /// The OpenAPI operation ID.
     public let name: String
     /// The HTTP method. A GET route also serves HEAD.
@@ -69,10 +58,8 @@ public final class RouteEntry: Sendable {
     package let settingKind: Setting.Kind?
     /// The class of all the route's requests, unless their operation or their `wait` changes it.
     package let callClass: CallClass
-    /// Whether the route only renews a lease, lock or claim that the client already holds.
-    let isRenewal: Bool
     /// Whether the route concerns users, roles or tokens. These routes require authentication as soon as a
-    /// user exists.
+    /// user exists. It follows from the path, so that no route can forget it.
     public let isAuthRoute: Bool
     /// Whether a write honours `If-Match` and `If-None-Match`.
     let takesPrecondition: Bool
@@ -92,11 +79,10 @@ public final class RouteEntry: Sendable {
         (self.documentation, self.properties) = (documentation, properties)
         parameterNames = self.parameters.map { Array($0.rawValue.utf8) }
         hasCapture = pattern.contains("{")
-        settingKind = Setting.Kind(method, pattern)
-        callClass = RouteClassifier.callClass(method, pattern, authorization)
-        isRenewal = RouteClassifier.onlyRenews(pattern)
+        settingKind = properties.setting?.kind
         isAuthRoute = pattern == "/auth" || pattern.hasPrefix("/auth/")
-        takesPrecondition = settingKind != nil || ["putKey", "deleteKey"].contains(name)
+        callClass = properties.callClass ?? authorization.usualClass(of: method, isAuthRoute: isAuthRoute)
+        takesPrecondition = settingKind != nil || properties.isConditional
     }
 
     /// Declares the error codes that are specific to this route.
@@ -117,16 +103,8 @@ public final class RouteEntry: Sendable {
         return copy(amended, properties)
     }
 
-    /// Declares that the route has a body of its own, which therefore cannot carry the parameters.
-    func readingBody() -> RouteEntry { amended { $0.readsBody = true } }
-
-    /// Declares that the route does not go through the log, and so cannot honour an idempotency key.
-    func unlogged() -> RouteEntry { amended { $0.rejectsIdempotencyKey = true } }
-
-    /// Declares that the lists of all shards are merged.
-    func mergingShards() -> RouteEntry { amended { $0.mergesShards = true } }
-
-    private func amended(_ amend: (inout Properties) -> Void) -> RouteEntry {
+    /// Returns a copy with amended properties.
+    func amended(_ amend: (inout Properties) -> Void) -> RouteEntry {
         var amended: Properties = properties
         amend(&amended)
         return copy(documentation, amended)
@@ -155,10 +133,18 @@ public final class RouteEntry: Sendable {
 extension RouteEntry {
     /// The whole table. Of two routes that match a path, the earlier one counts.
     public static let all: [RouteEntry] = [
-        keys, imports, compaction, transactions, diffs, retention, watching, leases, requests, tasks, workers,
+        keys, imports, compaction, transactions, diffs, watching, leases, requests, tasks, workers,
         schedules, jobs, participants, locks, snapshots, messages, inboxes, events, transitions, clocks,
         faults, nodes, probes, meta, queues, barriers, groups, backups, memberChanges, joining, namespaces,
         restores, placement, access, webUI, monitoring, verification, stopCheck, top, services, topics,
         subscribers, replies,
     ].flatMap(\.self)
+
+    static let router: Router<RouteIndex> = Router(
+        RouteIndex.all.map { HTTP.Route($0.entry.method, $0.entry.pattern, $0) })
+
+    /// The routes by the first segment of their patterns.
+    static let byRoot: [Substring: [RouteEntry]] = Dictionary(grouping: all) {
+        $0.pattern.dropFirst().prefix { $0 != "/" }
+    }
 }

@@ -5,80 +5,13 @@ import JSON
 import Primitives
 import Store
 
-extension Setting.Kind {
-    /// A POST to the same path, as to a queue, does not concern the settings.
-    init?(_ method: HTTP.Method, _ pattern: String) {
-        guard method != .post, let kind = Self.allCases.first(where: { $0.pattern == pattern }) else {
-            return nil
-        }
-        self = kind
-    }
-
-    private var pattern: String {
-        switch self {
-        case .user: "/auth/users/{user}"
-        case .role: "/auth/roles/{role}"
-        case .limits: "/auth/limits/{user}"
-        case .issuer: "/auth/issuers/{issuer}"
-        case .binding: "/auth/bindings/{binding}"
-        case .quota: "/auth/quotas/{prefix...}"
-        case .namespace: "/ns/{namespace}"
-        case .queue: "/queues/{queue}"
-        case .topic: "/topics/{topic}"
-        case .schedule: "/schedules/{schedule}"
-        case .semaphore: "/semaphores/{name}"
-        case .barrier: "/barriers/{barrier}"
-        case .group: "/groups/{group}"
-        case .authentication: "/auth"
-        case .compaction: "/compaction"
-        case .placement: "/placement"
-        }
-    }
-
+/// The setting that a route reads, changes or deletes.
+struct SettingRoute: Sendable {
+    let kind: Setting.Kind
     /// The field of a GET that repeats the name in the path.
-    private var nameField: String? {
-        switch self {
-        case .limits: "user"
-        case .quota: "prefix"
-        case .schedule: "schedule"
-        case .authentication, .compaction, .placement: nil
-        default: "name"
-        }
-    }
-
+    let nameField: String?
     /// The fields of a GET that are not settings.
-    private var statusFields: [String] {
-        switch self {
-        case .role, .limits, .binding: []
-        case .issuer: ["has_client_secret"]
-        case .user: ["issuer", "subject", "suspended_at", "has_password", "created_at"]
-        case .quota: ["bytes"]
-        case .namespace:
-            [
-                "state", "joining", "leaving", "reason", "group", "groups", "created_at", "used_bytes",
-                "availability", "leader", "size_bytes", "requests_per_second",
-            ]
-        case .queue:
-            [
-                "created_at", "ready", "in_flight", "delayed", "dead", "dropped", "expired", "oldest_age_ms",
-                "oldest_enqueued_at",
-            ]
-        case .topic: ["created_at", "messages", "bytes", "dropped", "last_offset", "subscribers"]
-        case .schedule: ["next", "last", "skipped", "owner", "unauthorized", "paused"]
-        case .semaphore:
-            ["held", "available", "holders", "holder_count", "closed", "closed_ms", "queue", "queue_length"]
-        case .barrier:
-            [
-                "generation", "arrived", "open", "broken", "broken_by", "released_generation", "left",
-                "created_at", "members",
-            ]
-        case .group: ["generation", "settled", "moving", "created_at", "members", "owners"]
-        case .authentication: ["has_administrator"]
-        case .compaction:
-            ["revision", "compact_revision", "oldest_time", "time", "changes", "old_versions", "old_bytes"]
-        case .placement: ["nodes", "moves"]
-        }
-    }
+    let statusFields: [String]
 
     /// Reduces the result of a GET to its settings. Returns nil if the body stays as it is.
     ///
@@ -92,9 +25,8 @@ extension Setting.Kind {
             }
             guard given?.string?.utf8.elementsEqual(name) == true else { return nil }
         }
-        let ignored: [String] = statusFields
-        let kept: [Member] = all.filter { $0.name != nameField && !ignored.contains($0.name) }
-        if self == .compaction, kept.map(\.name) == ["history"] { return kept[0].json }
+        let kept: [Member] = all.filter { $0.name != nameField && !statusFields.contains($0.name) }
+        if kind == .compaction, kept.map(\.name) == ["history"] { return kept[0].json }
         guard kept.count < all.count else { return nil }
         var json: JSONWriter = JSONWriter()
         json.beginObject()
@@ -173,6 +105,7 @@ extension RouteEntry {
     static let owners: RouteEntry = list(
         "listOwners", "/auth/owners", .authenticated, named: \OwnerLabel.cursor, write: { $1.fields($0) }
     ) { $0.ownerLabels(after: $1, limit: $2) }
+    .scope(.namespace)
 }
 
 extension HTTP.Response {

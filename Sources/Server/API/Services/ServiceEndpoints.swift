@@ -6,7 +6,8 @@ import Primitives
 package import Store
 
 extension RouteEntry {
-    static let services: [RouteEntry] = serviceReads + serviceWrites
+    static let services: [RouteEntry] = ((serviceReads + serviceWrites).plannedOnAnyThread() + discovery)
+        .scope(.namespace).sharded(.never(resources: "services"))
 
     private static let instancePath = "/services/{service}/{instance}"
 
@@ -39,11 +40,15 @@ extension RouteEntry {
             "watchService", .get, "/watch/services/{service}", .watch(.services),
             Parameter.freshness + InstanceFilter.parameters + [.from, .max, .wait]
         ) { api, request throws(Problem) in try api.planServiceWatch(request) }
+        .countedAsWatch()
         .parameter(.wait, .streamDuration).errors(.compacted, .tooManyWatchers),
+    ]
+
+    private static let discovery: [RouteEntry] = [
         read(
             "discoverTargets", "/discovery/prometheus", .read(.services, .some),
             [.service] + InstanceFilter.parameters
-        ) { _, request throws(Problem) in try PrometheusTargets(request.parameters).query },
+        ) { _, request throws(Problem) in try PrometheusTargets(request.parameters).query }
     ]
 
     private static let serviceWrites: [RouteEntry] = [
@@ -53,13 +58,17 @@ extension RouteEntry {
                 service: try request.serviceName(), id: key.id, json: request.http.body)
             return RegisterInstance { $0.instance = instance }
         }
+        .registering()
         .readingBody()
         .errors(.badJSON, .invalid, .featureDisabled),
         change("deregisterInstance", .delete, "", [.node]) { key, _, _ throws(Problem) in
             DeregisterInstance { $0.selector = .key(key) }
         }
+        .registering()
         .errors(.instanceNotFound),
-        heartbeat("pass", .passing), heartbeat("warn", .warning), heartbeat("fail", .critical),
+        heartbeat("pass", .passing).renewing(),
+        heartbeat("warn", .warning).registering(),
+        heartbeat("fail", .critical).releasing(),
         change("beginMaintenance", .put, "/maintenance", [.node, .reason]) {
             key, request, _ throws(Problem) in
             let reason = HealthCheck.truncated(try request.parameters.text(.reason) ?? "")

@@ -25,6 +25,9 @@ extension RouteEntry {
         .parameter(.offset, .init(.positive, .required))
         .errors(.topicNotFound, .messageNotFound),
     ]
+    .scope(.namespace)
+    .sharded(.byName)
+    .plannedOnAnyThread()
 
     private static func planRequest(_ api: HTTPAPI, _ request: RequestContext) throws(Problem) -> WritePlan {
         var fields: RequestFieldDecoder = try RequestFieldDecoder(

@@ -30,6 +30,12 @@ extension RouteEntry {
         messages("readTopic", "/topics/{topic}/messages", .read(.topics)),
         stream("watchTopic", "/topics/{topic}/watch", .watch(.topics)),
     ]
+    .scope(.namespace)
+    .sharded(.byName)
+    .plannedOnAnyThread()
+    .setting(
+        .topic, at: "/topics/{topic}",
+        statusFields: ["created_at", "messages", "bytes", "dropped", "last_offset", "subscribers"])
 
     static let subscribers: [RouteEntry] = [
         read("listSubscribers", "/topics/{topic}/subscribers", .read(.topics), [.limit, .cursor]) {
@@ -69,8 +75,12 @@ extension RouteEntry {
         stream("watchSubscription", subscriberPath + "/watch", .acquire(.topics))
             .errors(.topicNotFound, .subscriberNotFound),
         write("acknowledgeOffset", .post, subscriberPath + "/ack", AcknowledgeOffset.self)
+            .releasing()
             .errors(.topicNotFound, .subscriberNotFound, .messageNotFound, .cursorMoved),
     ]
+    .scope(.namespace)
+    .sharded(.byName)
+    .plannedOnAnyThread()
 
     private static let subscriberPath: String = "/topics/{topic}/subscribers/{subscriber}"
 
@@ -91,6 +101,7 @@ extension RouteEntry {
         RouteEntry(name, .get, pattern, authorization, Parameter.freshness + [.after, .max, .wait]) {
             api, request throws(Problem) in try api.planTopicStream(request)
         }
+        .countedAsWatch()
         .parameter(.after, .init(.nonNegative))
         .parameter(.wait, .streamDuration)
         .errors(.compacted, .tooManyWatchers)

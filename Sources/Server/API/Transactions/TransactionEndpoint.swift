@@ -13,11 +13,14 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planTransaction(request)
         }
+        .audited(as: .transaction)
         .readingBody()
         .errors(
             .badJSON, .invalid, .badKey, .leaseNotFound, .queueNotFound, .receiptExpired, .txnFailed,
             .queueFull, .lockHeld, .topicNotFound, .subscriberNotFound, .messageNotFound, .cursorMoved)
     ]
+    .scope(.namespace)
+    .plannedOnAnyThread()
 }
 
 extension HTTPAPI {

@@ -14,16 +14,20 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planWatch(request)
         }
+        .countedAsWatch()
         .parameter(.wait, .streamDuration)
         .errors(.badKey, .compacted, .tooManyWatchers),
         RouteEntry("watchMany", .post, "/watch", .watch(.kv, .some), Parameter.watching + Parameter.freshness)
         { api, request throws(Problem) in
             try api.planWatches(request)
         }
+        .countedAsWatch()
         .readingBody()
         .parameter(.wait, .streamDuration)
         .errors(.badJSON, .invalid, .badKey, .compacted, .tooManyWatchers),
     ]
+    .scope(.namespace)
+    .plannedOnAnyThread()
 }
 
 /// A request for a stream of key changes.

@@ -74,6 +74,7 @@ extension RouteEntry {
             try limit(result.json.count, to: Store.Limits.partResultBytes, "a result")
             return try api.job(CompletePart(id, part: part, token: token, result.kind, result.json), request)
         }
+        .releasing()
         .readingBody()
         .parameter(.token, .claimToken)
         .errors(.badJSON, .jobNotFound, .partNotFound, .notHolder, .jobFinished, .partDone, .unsuitedResult),
@@ -84,6 +85,7 @@ extension RouteEntry {
             let (id, part, token) = try partClaim(request)
             return try api.job(HeartbeatPart(id, part: part, token: token), request)
         }
+        .renewing()
         .parameter(.token, .claimToken)
         .errors(.jobNotFound, .partNotFound, .notHolder, .jobFinished, .partDone),
         write(
@@ -96,6 +98,7 @@ extension RouteEntry {
             return try api.job(
                 FailPart(id, part: part, token: token, reason: request.http.body, isFinal: isFinal), request)
         }
+        .releasing()
         .readingBody()
         .parameter(.token, .claimToken)
         .errors(.jobNotFound, .partNotFound, .notHolder, .jobFinished, .partDone),
@@ -106,9 +109,13 @@ extension RouteEntry {
             let (id, part, token) = try partClaim(request)
             return try api.job(ReleasePart(id, part: part, token: token), request)
         }
+        .releasing()
         .parameter(.token, .claimToken)
         .errors(.jobNotFound, .partNotFound, .notHolder, .jobFinished, .partDone),
     ]
+    .scope(.namespace)
+    .sharded(.never(resources: "jobs"))
+    .plannedOnAnyThread()
 
     private static func partClaim(_ request: RequestContext) throws(Problem) -> (
         JobID, part: UInt32, token: UInt64

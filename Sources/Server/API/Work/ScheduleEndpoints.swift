@@ -60,6 +60,11 @@ extension RouteEntry {
         }
         .errors(.scheduleNotFound),
     ]
+    .scope(.namespace)
+    .sharded(.never(resources: "schedules"))
+    .setting(
+        .schedule, at: "/schedules/{schedule}", nameField: "schedule",
+        statusFields: ["next", "last", "skipped", "owner", "unauthorized", "paused"])
 }
 
 extension HTTPAPI {

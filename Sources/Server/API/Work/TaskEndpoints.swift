@@ -53,6 +53,7 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             try api.planTransitions(request, of: AlgorithmSpecification.task.name)
         }
+        .countedAsWatch()
         .parameter(.wait, .streamDuration)
         .parameter(.after, .streamPosition)
         .errors(.compacted, .tooManyWatchers),
@@ -137,6 +138,7 @@ extension RouteEntry {
             let (id, token) = try report(request)
             return try api.task(HeartbeatTask(id, token: token), request)
         }
+        .renewing()
         .parameter(.token, .claimToken)
         .errors(.taskNotFound, .notHolder),
         write(
@@ -156,6 +158,7 @@ extension RouteEntry {
             let (id, token) = try report(request, maxBytes: Store.Limits.taskResultBytes)
             return try api.task(CompleteTask(id, token: token, result: request.http.body), request)
         }
+        .releasing()
         .readingBody()
         .parameter(.token, .claimToken)
         .errors(.taskNotFound, .notHolder),
@@ -168,6 +171,7 @@ extension RouteEntry {
             return try api.task(
                 FailTask(id, token: token, reason: request.http.body, isFinal: isFinal), request)
         }
+        .releasing()
         .readingBody()
         .parameter(.token, .claimToken)
         .errors(.taskNotFound, .notHolder),
@@ -178,9 +182,13 @@ extension RouteEntry {
             let (id, token) = try report(request)
             return try api.task(ReleaseTask(id, token: token), request)
         }
+        .releasing()
         .parameter(.token, .claimToken)
         .errors(.taskNotFound, .notHolder),
     ]
+    .scope(.namespace)
+    .sharded(.never(resources: "tasks"))
+    .plannedOnAnyThread()
 
     /// Returns the claim on which a worker reports.
     private static func report(_ request: RequestContext, maxBytes: Int = Store.Limits.taskReportBytes)

@@ -31,6 +31,7 @@ extension RouteEntry {
             try parameters.reject(.capacity, .labels, .hold, with: .passive)
             return try api.task(RegisterPassiveWorker(worker: name, timeToLive: action.timeToLive), request)
         }
+        .registering()
         .errors(.grantEnded)
         .parameter(.ttl, .init(.duration(1...Store.Limits.queueMilliseconds), default: "30s")),
         write(
@@ -40,8 +41,11 @@ extension RouteEntry {
             let isForced: Bool = try request.parameters.flag(.force)
             return try api.task(isForced ? RemoveWorker(worker: name) : RevokeWorker(worker: name), request)
         }
+        .registering()
         .errors(.workerNotFound),
     ]
+    .scope(.namespace)
+    .sharded(.never(resources: "workers"))
 
     @Sendable private static func write(_ item: (worker: Worker, claims: Int), to json: inout JSONWriter) {
         item.worker.write(to: &json)

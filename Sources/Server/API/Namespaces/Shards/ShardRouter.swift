@@ -13,14 +13,28 @@ package enum ShardRoute {
     case rejected(Problem)
 }
 
+/// Which shards serve a route. The keys, fences and recipients in a request decide without a rule. A request
+/// that nothing places needs a shard that the client addresses.
+enum ShardRule: Sendable, Equatable {
+    /// The shard of the name in the path.
+    case byName
+    /// The shard of a participant's name, which reads may spell as an inbox.
+    case byParticipant
+    /// The one shard that has the range. Nothing is merged, so a cursor is that shard's own.
+    case byRange
+    /// Every shard gives the same answer to this read.
+    case any
+    /// Every shard applies this change of a setting.
+    case all
+    /// The lists of all shards are merged, in the order of this field of their items.
+    case merged(by: String)
+    /// These resources need a namespace without shards, because they refer to each other by IDs, from which
+    /// no shard follows.
+    case never(resources: String)
+}
+
 /// Finds the shards that a request concerns.
 package struct ShardRouter {
-    private static let namedResources: Set<Substring> = [
-        "kv", "locks", "elections", "semaphores", "queues", "barriers", "topics", "participants",
-    ]
-    /// These resources refer to each other by IDs, from which no shard follows.
-    private static let unsharded: Set<Substring> = ["tasks", "workers", "schedules", "jobs", "groups"]
-
     private let api: HTTPAPI
     private let namespace: String
     private let sharding: Sharding
@@ -58,24 +72,21 @@ package struct ShardRouter {
     package func route(_ request: HTTP.Request) -> ShardRoute {
         // A page token of a merged response is not valid for a shard, so it is parsed apart.
         let query = (try? Query(parsing: request.query)) ?? Query()
-        // A diff is never merged, and its token replaces the required `from`.
-        let isDiff: Bool = request.path.elementsEqual("/diff".utf8)
-        let plain = isDiff ? request : request.replacingParameters([("cursor", nil)])
+        let keepsCursor: Bool =
+            request.query.isEmpty || api.route(of: request)?.entry.properties.shardRule == .byRange
+        let plain = keepsCursor ? request : request.replacingParameters([("cursor", nil)])
         let (plan, index) = api.planAndRoute(for: plain)
         // Only an error needs the namespace's own API, for the call that it suggests.
         if case .response = plan, case .response(let response) = api.inNamespace(namespace).plan(for: plain) {
             return .response(response)
         }
-        guard let entry = index?.entry, let resource = entry.pattern.split(separator: "/").first else {
-            return needsShard(request, "this request")
-        }
-        let isRegistry = if case .permission(_, .services, _) = entry.authorization { true } else { false }
-        if isRegistry || Self.unsharded.contains(resource) {
-            let resource = isRegistry ? "services" : resource
+        guard let entry = index?.entry else { return needsShard(request, "this request") }
+        let rule: ShardRule? = entry.properties.shardRule
+        if case .never(let resources) = rule {
             return .rejected(
                 Problem(
                     .crossShard,
-                    "\(resource) need a namespace without shards, and '\(namespace)' has \(sharding.count)"))
+                    "\(resources) need a namespace without shards, and '\(namespace)' has \(sharding.count)"))
         }
         switch plan {
         case .write(let write): return route(request, write, on: entry)
@@ -90,24 +101,22 @@ package struct ShardRouter {
             if case .watch(let watch) = read.target {
                 return routeWatch(request, watch, read)
             }
-            if Self.namedResources.contains(resource), let name = api.capture(of: request, on: entry) {
+            if rule == .byName || rule == .byParticipant, let name = api.capture(of: request, on: entry) {
                 let inbox: String = HTTPAPI.inbox(String(decoding: name, as: UTF8.self))
                 return route(
-                    request, to: [sharding.shard(of: resource == "participants" ? Array(inbox.utf8) : name)])
+                    request, to: [sharding.shard(of: rule == .byParticipant ? Array(inbox.utf8) : name)])
             }
             if addressed == nil, entry.settingKind == .quota {
                 return .merged(BroadcastMerger(.quota, context(request, read.traits)))
             }
-            if ["/auth/whoami", "/auth/check"].contains(entry.pattern) {
-                return .shard(addressed ?? 0, request)
-            }
+            if rule == .any { return .shard(addressed ?? 0, request) }
             return routeList(request, read, on: entry, cursor: query["cursor"]?.value)
         // The shard explains why links are not available.
         case .message, .messages: return .shard(addressed ?? 0, request)
-        case .local(let local) where resource == "inbox":
+        case .local(let local) where rule == .byParticipant:
             return route(request, to: [local.view.participant.map { sharding.shard(of: Array($0.utf8)) }])
         default:
-            return resource == "auth" ? .shard(addressed ?? 0, request) : needsShard(request, entry.pattern)
+            return entry.isAuthRoute ? .shard(addressed ?? 0, request) : needsShard(request, entry.pattern)
         }
     }
 
@@ -137,12 +146,11 @@ package struct ShardRouter {
             guard let addressed else { return needsShard(request, "the lock delay of a restore") }
             return route(request, to: [addressed] + fences)
         }
-        if addressed == nil, entry.name == "changeCompaction" || entry.pattern.hasPrefix("/auth/quotas") {
+        let rule: ShardRule? = entry.properties.shardRule
+        if addressed == nil, rule == .all {
             return .merged(BroadcastMerger(.setting, context(request, write.traits)))
         }
-        guard let resource = entry.pattern.split(separator: "/").first,
-            Self.namedResources.contains(resource),
-            let name = api.capture(of: request, on: entry)
+        guard rule == .byName || rule == .byParticipant, let name = api.capture(of: request, on: entry)
         else { return needsShard(request, entry.pattern) }
         let deadLetter = (operation.action as? PutQueue)?.settings.deadLetter.map { [Array($0.utf8)] } ?? []
         return route(request, to: ([name] + deadLetter).map { sharding.shard(of: $0) } + fences)
@@ -216,9 +224,12 @@ package struct ShardRouter {
         case .difference(let difference):
             return sharding.shard(of: difference.range).map { route(request, to: [$0]) }
                 ?? needsShard(request, "a diff of this range")
-        case .query(let list) where entry.properties.mergesShards:
+        case .query(let list):
+            guard case .merged(let nameField) = entry.properties.shardRule else {
+                return needsShard(request, entry.pattern)
+            }
             query = .init(fingerprint: list.fingerprint, limit: limit, link: PageLink(request))
-            if entry.name == "listParticipants" { query.nameField = "participant" }
+            query.nameField = nameField
         default: return needsShard(request, entry.pattern)
         }
         if let addressed { return .shard(addressed, request) }
