@@ -85,9 +85,8 @@ let package = Package(
     ],
     targets: [
         // Basic types
-        target("Core/Primitives", ["CChecksum"], pure),
-        target("Core/CChecksum"),
-        target("Core/CMemory"),
+        target("Core/Primitives", ["CPrimitives"], pure),
+        target("Core/CPrimitives"),
 
         // Protocols: state machines that receive events and return effects
         target("Core/Clocks", ["Primitives"], pure),
@@ -96,8 +95,8 @@ let package = Package(
         target("Core/HTTP", ["Primitives"], pure),
         target("Core/Consensus", ["Primitives"], pure),
         target("Core/Diagnostics", ["JSON", "Primitives"], pure),
-        target("Core/Store", ["CMemory", "Clocks", "Primitives"], pure),
-        target("Core/WAL", ["CMemory", "Consensus", "Primitives"], pure),
+        target("Core/Store", ["CPrimitives", "Clocks", "Primitives"], pure),
+        target("Core/WAL", ["CPrimitives", "Consensus", "Primitives"], pure),
 
         // A member of a Raft group, and the watches on its store
         target("Core/Replication", ["Clocks", "Consensus", "Primitives", "Store", "WAL"], pure),
@@ -130,12 +129,11 @@ let package = Package(
             ["CNghttp2", "Curl", "HTTP", "Platform", "Primitives", "Reservations", "Security"]),
         target(
             "Server/Admission", ["JSON", "Primitives", "Reservations", "Security", "Store", "Text"], pure),
-        target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
         target(
             "Server/API",
             [
-                "Admission", "COpenAPI", "CWebUI", "Clocks", "Diagnostics", "HTTP", "JSON", "Messaging",
+                "Admission", "CWebUI", "Clocks", "Diagnostics", "HTTP", "JSON", "Messaging",
                 "Primitives", "Store", "Watches",
             ], pure),
         target(
@@ -152,31 +150,30 @@ let package = Package(
             ]),
         target("Node/Migration", ["Platform", "Primitives", "Storage", "Store"]),
         target(
-            "Node/NodeStorage",
+            "Node/Backups",
             [
-                "API", "Admission", "Consensus", "Diagnostics", "Migration", "NodeSettings", "Platform",
+                "API", "Consensus", "Diagnostics", "Migration", "NodeSettings", "Platform",
                 "Primitives", "Replication", "Security", "Storage", "Store", "Telemetry", "WAL",
             ]),
         target(
             "Node/NodeServices",
             [
-                "API", "Admission", "Clocks", "Curl", "Diagnostics", "HTTP", "JSON", "Messaging",
-                "NodeSettings", "NodeStorage", "Platform", "Primitives", "Replication", "Reservations",
-                "Security", "Storage", "Store", "Telemetry", "Transport", "Watches",
+                "API", "Admission", "Backups", "Clocks", "Curl", "Diagnostics", "HTTP", "JSON", "Messaging",
+                "NodeSettings", "Platform", "Primitives", "Replication", "Reservations", "Security",
+                "Storage", "Store", "Telemetry", "Transport", "Watches",
             ]),
         target(
             "Node/ReplicaRuntime",
             [
-                "API", "Admission", "Clocks", "Consensus", "ConsulAPI", "Diagnostics", "HTTP", "JSON",
-                "Messaging", "NodeServices", "NodeSettings", "NodeStorage", "Platform", "Primitives",
-                "Replication", "Reservations", "Security", "Storage", "Store", "Telemetry", "Transport",
-                "WAL", "Watches",
+                "API", "Admission", "Backups", "Clocks", "Consensus", "ConsulAPI", "Diagnostics", "HTTP",
+                "JSON", "Messaging", "NodeServices", "NodeSettings", "Platform", "Primitives", "Replication",
+                "Reservations", "Security", "Storage", "Store", "Telemetry", "Transport", "WAL", "Watches",
             ]),
         target(
             "Node/NodeRuntime",
             [
-                "API", "Admission", "Clocks", "Consensus", "ConsulAPI", "Curl", "Diagnostics", "EtcdAPI",
-                "HTTP", "JSON", "Messaging", "NodeServices", "NodeSettings", "NodeStorage", "Platform",
+                "API", "Admission", "Backups", "Clocks", "Consensus", "ConsulAPI", "Curl", "Diagnostics",
+                "EtcdAPI", "HTTP", "JSON", "Messaging", "NodeServices", "NodeSettings", "Platform",
                 "Primitives", "ReplicaRuntime", "Replication", "Reservations", "Security", "Storage", "Store",
                 "Telemetry", "Text", "Transport", "WAL", "Watches",
             ]),
@@ -210,8 +207,8 @@ let package = Package(
         program(
             "CLI/parley",
             [
-                "Admission", "Apply", "CLISupport", "Commands", "Diagnostics", "JSON", "Messaging",
-                "Migration", "NodeRuntime", "NodeServices", "NodeSettings", "NodeStorage", "ParleyClient",
+                "Admission", "Apply", "Backups", "CLISupport", "Commands", "Diagnostics", "JSON", "Messaging",
+                "Migration", "NodeRuntime", "NodeServices", "NodeSettings", "ParleyClient",
                 "Platform", "Primitives", "Security", "Store", "Telemetry", "Text", arguments, log,
             ]),
 
@@ -286,8 +283,8 @@ let package = Package(
         tests(
             "NodeRuntime",
             [
-                "API", "Admission", "Clocks", "Consensus", "Curl", "Diagnostics", "HTTP", "JSON", "Messaging",
-                "Migration", "NodeRuntime", "NodeServices", "NodeSettings", "NodeStorage", "Platform",
+                "API", "Admission", "Backups", "Clocks", "Consensus", "Curl", "Diagnostics", "HTTP", "JSON",
+                "Messaging", "Migration", "NodeRuntime", "NodeServices", "NodeSettings", "Platform",
                 "Primitives", "ReplicaRuntime", "Replication", "Reservations", "Security", "Storage", "Store",
                 "Telemetry", "Transport", "WAL", "Watches",
             ]),

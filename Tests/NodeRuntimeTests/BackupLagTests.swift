@@ -1,4 +1,4 @@
-import NodeStorage
+import Backups
 import Primitives
 import Testing
 

@@ -4,7 +4,7 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeStorage
+@testable import Backups
 @testable import Storage
 
 @Suite struct BackupRepositoryTests {

@@ -2,9 +2,9 @@ import Platform
 import Primitives
 import Testing
 
+@testable import Backups
 @testable import NodeRuntime
 @testable import NodeSettings
-@testable import NodeStorage
 
 @Suite struct DirectoryInventoryTests {
     private static let timeout: Instant.TimeAmount = .seconds(30)

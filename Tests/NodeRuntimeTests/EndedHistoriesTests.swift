@@ -2,7 +2,7 @@ import Platform
 import Primitives
 import Testing
 
-@testable import NodeStorage
+@testable import Backups
 @testable import Storage
 @testable import Store
 

@@ -7,8 +7,8 @@ import Store
 import Testing
 import WAL
 
+@testable import Backups
 @testable import NodeSettings
-@testable import NodeStorage
 @testable import Storage
 
 private let cluster: ClusterID = ClusterID(7)

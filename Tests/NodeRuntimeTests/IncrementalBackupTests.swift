@@ -3,8 +3,8 @@ import Platform
 import Primitives
 import Testing
 
+@testable import Backups
 @testable import NodeSettings
-@testable import NodeStorage
 @testable import ReplicaRuntime
 @testable import Storage
 @testable import Store

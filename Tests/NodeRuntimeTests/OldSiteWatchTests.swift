@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import NodeStorage
+@testable import Backups
 @testable import Storage
 
 @Suite struct OldSiteWatchTests {

@@ -4,7 +4,7 @@ import Platform
 import Testing
 import WAL
 
-@testable import NodeStorage
+@testable import Backups
 @testable import Storage
 
 @Suite struct FilePermissionTests {

@@ -6,8 +6,8 @@ import Primitives
 import Store
 import Testing
 
+@testable import Backups
 @testable import NodeSettings
-@testable import NodeStorage
 @testable import ReplicaRuntime
 
 private func ids(_ numbers: [UInt64]) -> [NodeID] { numbers.map { NodeID($0) } }

@@ -3,8 +3,8 @@ import Primitives
 import Store
 import Testing
 
+@testable import Backups
 @testable import NodeSettings
-@testable import NodeStorage
 
 @Suite struct ReplicaDirectoryTests {
     @Test(

@@ -7,9 +7,9 @@ import Store
 import Testing
 import WAL
 
+@testable import Backups
 @testable import NodeRuntime
 @testable import NodeSettings
-@testable import NodeStorage
 
 @Suite struct RestoreTests {
     private let directory: TemporaryDirectory

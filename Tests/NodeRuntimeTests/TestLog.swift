@@ -3,7 +3,7 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeStorage
+@testable import Backups
 @testable import ReplicaRuntime
 @testable import Storage
 

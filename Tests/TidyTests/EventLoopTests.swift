@@ -36,6 +36,19 @@ import Testing
         expectNone(file.lines.filter { $0.lowercased().firstRange(of: feature) != nil }.map { String($0) })
     }
 
+    @Test func `only the wiring and the turns see a whole layer of components`() {
+        let owners: Set<String> = [
+            "HostedReplica", "NamespaceReplica", "RootReplica", "RequestHandlers", "ReplicaTurn", "NodeTurn",
+            "NodeLoop", "NodeDriver", "NamespaceDriver", "NodeFeatures", "RunNode",
+        ]
+        let users = Self.files.filter { file in
+            file.lines.contains { $0.code.contains(/: [A-Z]\w*Components\b|\.components\./) }
+        }
+        let names = users.map { String($0.name.dropLast(".swift".count)) }
+        #expect(names.contains("ReplicaTurn"))
+        expectNone(names.filter { !$0.hasSuffix("Components") && !owners.contains($0) })
+    }
+
     @Test func `no initializer has more than 7 parameters`() {
         var counts: [(place: String, count: Int)] = []
         for file in Self.files {
@@ -61,7 +74,8 @@ import Testing
                 counts[String(name)] = Self.storedProperties(ofClassAt: index, in: lines).count
             }
         }
-        #expect((1...25).contains(counts["NodeLoop", default: 0]) && counts["HostedReplica", default: 0] > 0)
+        #expect(
+            (1...25).contains(counts["NodeLoop", default: 0]) && counts["RequestHandlers", default: 0] > 0)
         expectNone(
             counts.filter { $0.value > 30 }.map { "\($0.key) has \($0.value) stored properties" }.sorted())
     }

@@ -25,7 +25,7 @@ private let toolchain: [String: Set<String>] = [
     "Glibc": [
         "Apply", "Storage/BackupStorage", "Bench", "CLISupport", "Commands", "Curl", "Storage/DiskIO",
         "EtcdMigration",
-        "Transport/HTTPServer", "NodeServices", "NodeSettings", "NodeSimulator", "NodeStorage",
+        "Transport/HTTPServer", "NodeServices", "NodeSettings", "NodeSimulator", "Backups",
         "ParleyClient",
         "NodeServices/PeerAuthentication", "Platform", "Security/TLS", "Telemetry", "parley", "parley-lab",
     ],
@@ -33,7 +33,7 @@ private let toolchain: [String: Set<String>] = [
         "Admission", "Storage/BackupStorage", "Bench", "CLISupport", "NodeServices/ClusterDiscovery",
         "Commands", "Transport/GRPC",
         "Transport/HTTPServer", "NodeRuntime/NamespaceHosting", "NodeServices", "NodeSettings",
-        "NodeSimulator", "NodeStorage",
+        "NodeSimulator", "Backups",
         "ParleyClient", "NodeServices/PeerAuthentication", "Platform", "ReplicaRuntime", "Reservations",
         "NodeRuntime/RootRuntime",
         "Security/TLS", "Telemetry", "Platform/Workers", "parley-lab",
@@ -46,7 +46,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "NodeSettings": [
         "Glibc": ["ClusterKeys.swift"], "Synchronization": ["NodeBackups.swift", "StandbySettings.swift"],
     ],
-    "NodeStorage": ["Glibc": ["BackupInput.swift", "ExistingBackups.swift"]],
+    "Backups": ["Glibc": ["BackupInput.swift", "ExistingBackups.swift"]],
     "NodeServices/PeerAuthentication": [
         "Glibc": ["SecretReloader.swift"], "Synchronization": ["PeerKeyring.swift", "SecretReloader.swift"],
         "Curl": ["PeerCredentials.swift", "SecretClient.swift", "SecretExchange.swift"],
@@ -61,7 +61,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "AuditFile.swift", "ConnectionGate.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
             "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
             "SlotQueue.swift", "DurationQueue.swift", "MetricTotals.swift", "VerifiedPasswords.swift",
-            "SharedAccess.swift",
+            "SharedAccess.swift", "AlternatingFiles.swift",
         ],
         "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],

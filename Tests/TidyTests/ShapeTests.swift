@@ -170,11 +170,9 @@ import Testing
 
     /// Small targets that their comments document sufficiently.
     private static let small: [String: String] = [
-        "CChecksum": "one C function",
-        "CMemory": "one C function",
+        "CPrimitives": "three C functions",
         "CPlatform": "a few C functions for what Swift can't import",
         "CCurl": "a module map and the variadic calls of libcurl",
-        "COpenAPI": "one embedded document",
         "CWebUI": "embedded files, each with a header comment",
         "COpenSSL": "a module map and wrappers for OpenSSL's macros",
         "CNghttp2": "a module map",
@@ -182,7 +180,7 @@ import Testing
         "CSimulation": "explained in the overview of NodeSimulator",
         "CSimulationPreload": "explained in the overview of NodeSimulator",
         "NodeSettings": "explained in the overview of NodeRuntime",
-        "NodeStorage": "explained in the overview of NodeRuntime",
+        "Backups": "explained in the overview of NodeRuntime",
         "Primitives": "small independent types",
         "Curl": "a thin layer over libcurl, explained in the overview of Transport",
         "Telemetry": "metrics and logging, each in its own file",

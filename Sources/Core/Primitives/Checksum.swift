@@ -1,4 +1,4 @@
-import CChecksum
+import CPrimitives
 
 /// CRC-32C (Castagnoli), as in iSCSI (RFC 3720, appendix B.4).
 public enum CRC32C {

@@ -1,7 +1,7 @@
 // Reads log records: from segment files during recovery, and from files or unsynced write buffers for slow
 // followers.
 
-import CMemory
+import CPrimitives
 import Primitives
 
 /// A sliding read buffer over a file.

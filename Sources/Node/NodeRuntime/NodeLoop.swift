@@ -13,8 +13,8 @@ final class NodeLoop: EnvironmentAccess {
     static let eventsPerTurn: Int = 256
 
     let environment: NodeEnvironment
-    let components: RootComponents
-    private let root: RootDriver
+    let components: NodeComponents
+    private let driver: NodeDriver
     private let features: NodeFeatures
     private var sources: [any EventSource] = []
     private let http: HTTPTransport
@@ -26,17 +26,17 @@ final class NodeLoop: EnvironmentAccess {
     private var ready: [Poller.Ready] = []
 
     init(
-        core: ReplicaCore, resources: ReplicaResources, process: ProcessResources, poller: consuming Poller,
+        root: HostedReplica, process: ProcessResources, poller: consuming Poller,
         signals: consuming SignalSource
     ) {
-        environment = core.environment
+        environment = root.environment
         http = process.http
         calls = process.shared.scheduler
         self.poller = poller
         self.signals = signals
-        components = RootComponents(core: core, resources: resources, process: process)
-        root = RootDriver(components)
-        work = NodeTurn(components, driver: root)
+        components = NodeComponents(root: root, process: process)
+        driver = NodeDriver(components)
+        work = NodeTurn(components, driver: driver)
         features = NodeFeatures(components: components)
     }
 
@@ -44,14 +44,14 @@ final class NodeLoop: EnvironmentAccess {
     func run() throws(StartError) {
         defer {
             while let source = sources.popLast() { source.close() }
-            root.finishJobs()
+            driver.finishJobs()
             calls.close()
         }
         try prepare()
         while true {
             turn()
             if let failure = environment.failure { throw .failure(failure) }
-            if root.hasEnded { return }
+            if driver.hasEnded { return }
         }
     }
 
@@ -66,7 +66,7 @@ final class NodeLoop: EnvironmentAccess {
 
     /// Initializes the components from the restored state, before the first event loop iteration.
     func prepare() throws(StartError) {
-        try root.prepare(on: poller)
+        try driver.prepare(on: poller)
         try features.start(into: &sources, on: poller)
         // Timers that expired while the data was loading do not count as event loop delay.
         runsSince = Clock.now()
@@ -79,7 +79,7 @@ final class NodeLoop: EnvironmentAccess {
     }
 
     private func waitForEvents() {
-        var due = min(http.deadline, root.deadline)
+        var due = min(http.deadline, driver.deadline)
         if due > .zero {
             due = min(min(due, calls.deadline), work.deadline)
             for source in sources { due = min(due, source.deadline) }
@@ -89,13 +89,13 @@ final class NodeLoop: EnvironmentAccess {
         // been in the past when it was set.
         let since = max(due, runsSince, now)
         http.clock.beginTurn(due: since)
-        root.beginTurn(at: http.clock.now, delay: due > .zero ? http.clock.now - since : .zero)
+        driver.beginTurn(at: http.clock.now, delay: due > .zero ? http.clock.now - since : .zero)
         calls.beginTurn(at: http.clock.now)
     }
 
     private func readEvents() {
         for event in ready {
-            if http.handle(event, on: poller) || root.handle(event) { continue }
+            if http.handle(event, on: poller) || driver.handle(event) { continue }
             if event.token == PollerToken.signals {
                 handleSignals()
             } else {
@@ -105,16 +105,16 @@ final class NodeLoop: EnvironmentAccess {
         // The peers may be behind thousands of clients in the poller's queue.
         let isSaturated: Bool = ready.count == Self.eventsPerTurn
         if isSaturated {
-            root.readUrgentInput()
+            driver.readUrgentInput()
             for source in sources { source.readUrgentInput() }
         }
-        root.handleTimeouts()
+        driver.handleTimeouts()
         http.finishReading(readsAllPeers: isSaturated, on: poller)
     }
 
     private func handleSignals() {
         while let signal = signals.next() {
-            if signal == .hangUp { root.reloadFiles() } else { root.requestStop() }
+            if signal == .hangUp { driver.reloadFiles() } else { driver.requestStop() }
         }
     }
 }

@@ -1,10 +1,10 @@
 import API
 import Admission
+import Backups
 import Curl
 import HTTP
 public import NodeServices
 public import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import ReplicaRuntime
@@ -269,7 +269,6 @@ private func run(
     _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery, seed: UInt64,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> RunOutcome {
-    let queues: ReplicaQueues = try ReplicaQueues()
     let mailbox: Mailbox<NodeInput> = try Mailbox(capacity: ReplicaQueues.capacity)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(admission.keyring, configuration, files, report)
@@ -282,21 +281,15 @@ private func run(
         secrets, keyFile: configuration.clusterKeyFile,
         keys: configuration.clusterKeys, log: RedirectedOutput.standardError
     ) { mailbox.deliver(.secrets($0)) }
-    // Move the replica out: any remaining reference would keep the restored state in memory for as long as
-    // the node runs.
-    let replica = restored.takeReplica()
-    let eligibility = VoteEligibility(
-        localID: memberList.localID, peers: memberList.peers.map(\.id), voterState: restored.voterState,
-        newDisk: restored.newDisk, at: Clock.now())
-    let store = restored.checkpoints
-    let directory = restored.directory
     let addresses = try startResolver(of: memberList.members, mailbox)
     let auditFile = try openAuditFile(configuration, isRestart: resources.isRestart, reports: mailbox)
     let http: HTTPTransport = HTTPTransport(
         clock: LoopClock(), server: resources.server, inbound: resources.inbound)
+    let main: MainLoopServices = MainLoopServices(
+        configuration, memberList: memberList, socket: resources.socket, hasAuditFile: auditFile != nil)
     var shared: SharedServices = try SharedServices(
-        configuration, memberList: memberList, clock: http.clock, transport: http, gate: admission,
-        socket: resources.socket, auditFile: auditFile)
+        configuration, main: main, clock: http.clock, transport: http, gate: admission,
+        auditFile: auditFile)
     shared.limiter.add(http.meter)
     shared.serverSecrets = secrets
     shared.recoveryToken = makeMachineToken(configuration, report)
@@ -309,26 +302,23 @@ private func run(
     try http.distributeConnections(
         over: ioThreads, api: HTTPAPI(configuration, memberList), on: resources.poller)
     var process: ProcessResources = ProcessResources(
-        shared: shared, http: http, mailbox: mailbox, peers: peers, resolver: addresses,
+        shared: shared, main: main, http: http, mailbox: mailbox, peers: peers, resolver: addresses,
         ioThreads: ioThreads)
     process.secretFiles = secretFiles
     process.etcdSockets = resources.etcd
     process.consulSockets = resources.consul
-    var owned: ReplicaResources = ReplicaResources(queues: queues, peerChannel: channel, directory: directory)
-    owned.faultControl = shared.mainLoop.faultControl
-    let core = ReplicaCore(
-        environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
-    let loop = NodeLoop(
-        core: core, resources: owned, process: process, poller: resources.poller, signals: resources.signals)
-    channel.transport.onReport = { [unowned inputs = loop.components.replica.inputRouter] in
-        inputs.route(.peer($0))
-    }
-    let services: RequestServices = loop.components.replica.services
+    var owned: ReplicaResources = ReplicaResources(
+        queues: try ReplicaQueues(), peerChannel: channel, directory: restored.directory)
+    owned.faultControl = main.faultControl
+    owned.outbox = main.outbox
+    let root: HostedReplica = HostedReplica(
+        restored, seed: seed, environment: environment, shared: shared, resources: owned)
+    channel.transport.onReport = { [unowned root] in root.receive($0) }
+    let loop: NodeLoop = NodeLoop(
+        root: root, process: process, poller: resources.poller, signals: resources.signals)
     let search: DiscoveryHandler = loop.components.discovery
     loop.components.readmission.begin(with: discovery)
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
-    let workers: ReplicaWorkers = ReplicaWorkers(
-        log: restored.log, on: shared.workers.rootLog, store: store, services: services)
     report(.listening(url: memberList.localMember.clientURL))
     for warning in admission.securityWarnings { report(.warning(warning)) }
     var failure: StartError?
@@ -337,17 +327,17 @@ private func run(
     search.stopSearch()
     secretFiles.stop()
     addresses.stop()
-    workers.stop()
+    root.stop()
     discoveryThread?.join()
     exchange.stop()
-    auditFile?.post(services.auditTrail.finish())
+    auditFile?.post(main.auditTrail.finish())
     if let lost = auditFile?.stop(), lost > 0 {
         environment.report(.warning("the audit log could not be flushed; records lost: \(lost)"))
     }
     if failure == nil, environment.isStopping, !environment.needsRestart || environment.isSuperseded {
         loop.finishShutdown()
     }
-    _ = directory.path  // Keeps the directory locked until here.
+    root.unlock()
     if let failure { throw failure }
     if let restart = environment.restart { return .needsRestart(restart) }
     return search.hasFoundCluster && !environment.isStopping ? .foundCluster : .exited

@@ -1,7 +1,7 @@
+import Backups
 import Consensus
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import Replication

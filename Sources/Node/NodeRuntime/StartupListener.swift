@@ -1,8 +1,8 @@
 import API
+import Backups
 import HTTP
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import Replication

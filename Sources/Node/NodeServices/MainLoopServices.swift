@@ -1,6 +1,6 @@
 package import Messaging
-import NodeSettings
-import Platform
+package import NodeSettings
+package import Platform
 
 /// What exists once in a process, and only the main event loop uses.
 package final class MainLoopServices {
@@ -12,12 +12,14 @@ package final class MainLoopServices {
     package let passwords: PasswordCache = PasswordCache()
     /// The injected faults; nil unless fault injection is enabled.
     package let faultControl: FaultControl?
+    let processID: UInt64
     private let nodeName: String
 
-    init(
+    package init(
         _ configuration: NodeConfiguration, memberList: MemberList, socket: consuming UDPSocket,
-        processID: UInt64, hasAuditFile: Bool
+        hasAuditFile: Bool
     ) {
+        processID = ProcessNumber.next(in: configuration.dataDirectory)
         datagrams = DatagramTransport(socket: socket, memberList: memberList, processID: processID)
         inboxes = LinkInboxes(capacity: configuration.memory.share(of: LinkInboxes.byteLimit))
         auditTrail = AuditTrail(process: processID, hasFile: hasAuditFile)

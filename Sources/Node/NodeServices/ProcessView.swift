@@ -1,5 +1,6 @@
 package import API
 package import Messaging
+package import Primitives
 import Synchronization
 import Transport
 
@@ -11,6 +12,14 @@ package protocol ProcessView: AnyObject {
     var auditRecordCount: UInt64 { get }
     /// Nil unless fault injection is enabled.
     var faults: FaultTable? { get }
+}
+
+extension ProcessView {
+    /// Whether an injected fault blocks a request between two nodes, or its response.
+    package func isPartitioned(_ first: NodeID, from second: NodeID, at now: Instant) -> Bool {
+        guard let faults else { return false }
+        return faults.isBlocked(first, second, at: now) || faults.isBlocked(second, first, at: now)
+    }
 }
 
 package struct InboxUsage: Sendable {

@@ -1,10 +1,10 @@
 package import Admission
+import Backups
 package import Curl
 import Messaging
 package import NodeSettings
-package import NodeStorage
 package import Platform
-package import Primitives
+import Primitives
 import Reservations
 package import Security
 
@@ -18,8 +18,6 @@ package struct SharedServices {
     package private(set) var audit: any AuditSink
     package private(set) var node: any ProcessView
     package private(set) var probes: ProbeService
-    /// Nil on the other event loops.
-    package private(set) var main: MainLoopServices?
 
     // All event loops share these.
     package let gate: ConnectionGate
@@ -42,16 +40,12 @@ package struct SharedServices {
 
     /// Creates the services of the main event loop.
     package init(
-        _ configuration: NodeConfiguration, memberList: MemberList, clock: LoopClock,
+        _ configuration: NodeConfiguration, main: MainLoopServices, clock: LoopClock,
         transport: some ClientTransport & ConnectionAccounting, gate: ConnectionGate,
-        socket: consuming UDPSocket, auditFile: AuditFile?
+        auditFile: AuditFile?
     ) throws(SystemError) {
-        processID = ProcessNumber.next(in: configuration.dataDirectory)
+        processID = main.processID
         workers = try NodeWorkers(configuration)
-        let main: MainLoopServices = MainLoopServices(
-            configuration, memberList: memberList, socket: socket, processID: processID,
-            hasAuditFile: auditFile != nil)
-        self.main = main
         self.clock = clock
         self.transport = transport
         self.gate = gate
@@ -73,7 +67,6 @@ package struct SharedServices {
         _ configuration: NodeConfiguration, transport: LoopTransport, reads: ThreadExecutor
     ) -> SharedServices {
         var shared: SharedServices = self
-        shared.main = nil
         shared.clock = transport.clock
         shared.transport = transport
         shared.accounting = transport
@@ -87,17 +80,4 @@ package struct SharedServices {
     }
 
     private static func makeMeter() -> CostMeter { CostMeter(now: Clock.now, cpuTime: Clock.threadTime) }
-
-    /// For the components that exist only beside the root replica.
-    package var mainLoop: MainLoopServices {
-        guard let main else { preconditionFailure("another event loop uses the state of the main one") }
-        return main
-    }
-
-    /// Whether an injected fault blocks a request between two nodes, or its response.
-    package func isPartitioned(_ first: NodeID, from second: NodeID) -> Bool {
-        guard let faults = node.faults else { return false }
-        return faults.isBlocked(first, second, at: clock.now)
-            || faults.isBlocked(second, first, at: clock.now)
-    }
 }

@@ -5,7 +5,7 @@ import Security
 import Store
 import Testing
 
-@testable import NodeStorage
+@testable import Backups
 @testable import Storage
 
 /// BACKUP_SEEDS is FIRST-LAST. Eight consecutive seeds have every combination of faults.

@@ -3,8 +3,8 @@ import Primitives
 import Store
 import Testing
 
+@testable import Backups
 @testable import NodeSettings
-@testable import NodeStorage
 @testable import Storage
 
 /// A destination whose calls fail, before or after they have taken effect.

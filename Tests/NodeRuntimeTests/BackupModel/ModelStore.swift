@@ -6,8 +6,8 @@ import Store
 import Testing
 import WAL
 
+@testable import Backups
 @testable import NodeSettings
-@testable import NodeStorage
 @testable import ReplicaRuntime
 @testable import Storage
 

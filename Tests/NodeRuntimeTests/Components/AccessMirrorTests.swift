@@ -1,4 +1,5 @@
 import Admission
+import NodeServices
 import Primitives
 import Replication
 import Store
@@ -12,7 +13,9 @@ import Testing
     private let replica: ComponentHarness
     private var sent: [RootRequest] = []
     private lazy var link = RootLink(snapshot: snapshot()) { [unowned self] in sent.append($0) }
-    private lazy var mirror = AccessMirror(services: replica.services, root: link, namespace: "orders")
+    private lazy var mirror = AccessMirror(
+        core: replica.base.core, submitter: replica.base.submitter, access: replica.base.shared.access,
+        passwords: replica.base.shared.passwords, root: link, namespace: "orders")
 
     init() throws {
         root = try ComponentHarness()

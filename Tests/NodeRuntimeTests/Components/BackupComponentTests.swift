@@ -6,9 +6,9 @@ import Replication
 import Store
 import Testing
 
+@testable import Backups
 @testable import NodeServices
 @testable import NodeSettings
-@testable import NodeStorage
 @testable import ReplicaRuntime
 
 @Suite struct BackupCoordinatorTests {
@@ -25,8 +25,9 @@ import Testing
 
     private func start(reasonNotCurrent: String? = nil) throws -> BackupCoordinator {
         try BackupCoordinator(
-            services: harness.services, mailbox: Mailbox(capacity: 4), diskQueue: WorkQueue(capacity: 4),
-            backupQueue: queue, writer: 7, uploads: makePool(), reasonNotCurrent: { reasonNotCurrent })
+            core: harness.base.core, submitter: harness.base.submitter, records: harness.base.records,
+            writer: 7, uploads: makePool(), reasonNotCurrent: { reasonNotCurrent },
+            queues: harness.base.queues)
     }
 
     private func run(_ backups: BackupCoordinator, after duration: Instant.TimeAmount) {
@@ -65,8 +66,11 @@ import Testing
         let harness = try ComponentHarness()
         let queue = WorkQueue<BackupCommand>(capacity: 64)
         let downloads = BackupDownloads(
-            services: harness.services, backupQueue: queue,
-            longPolls: LongPollManager(services: harness.services))
+            core: harness.base.core, responder: harness.base.responder, backupQueue: queue,
+            longPolls: LongPollManager(
+                core: harness.base.core, waiters: harness.base.waiters, outbox: harness.base.outbox,
+                tracer: harness.base.tracer, responder: harness.base.responder,
+                submitter: harness.base.submitter, rateLimits: harness.base.rateLimits))
         func list() throws -> RequestHandle {
             let (request, handle) = try harness.request(.get, "/health")
             guard case .local(let plan) = request.plan else { throw UnexpectedPlan() }

@@ -1,5 +1,6 @@
 import API
 import HTTP
+import NodeServices
 import Primitives
 import Replication
 import Testing
@@ -18,8 +19,11 @@ import Transport
     ) throws {
         let harness = try ComponentHarness(members: 3)
         let endpoint = ClusterMetricsEndpoint(
-            services: harness.services, validator: PeerValidator(services: harness.services),
-            history: { MetricsHistory() })
+            core: harness.base.core, node: harness.base.shared.node, peerChannel: harness.base.peerChannel,
+            responder: harness.base.responder,
+            validator: PeerValidator(
+                core: harness.base.core, gate: harness.base.gate, responder: harness.base.responder,
+                submitter: harness.base.submitter), history: { MetricsHistory() })
         let handles = try (0..<3).map { _ in try harness.request(.get, "/metrics/cluster").1 }
         for handle in handles.prefix(2) { endpoint.serve(RequestTraits(), on: handle) }
         endpoint.requestClosed(handles[1])

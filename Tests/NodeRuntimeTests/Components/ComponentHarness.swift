@@ -103,20 +103,23 @@ func createReplica(_ configuration: NodeConfiguration, _ memberList: MemberList)
 }
 
 /// The base that one component under test runs on: a replica whose disk is instantaneous, the shared
-/// services, fake transports, and a clock that moves only when the test moves it.
+/// base, fake transports, and a clock that moves only when the test moves it.
 final class ComponentHarness {
     let directory: TemporaryDirectory
     let environment: NodeEnvironment
     let core: ReplicaCore
     let gate: ConnectionGate
+    let main: MainLoopServices
     let datagrams: DatagramTransport
-    let services: RequestServices
+    let base: BaseComponents
     let passwords: PasswordVerifier
     /// The requests that ``route(_:fields:)`` has passed to their handlers.
     private(set) var dispatched: Set<RequestHandle> = []
     private lazy var router: RequestRouter = RequestRouter(
-        services: services, gate: gate, peers: { _, _ in },
-        dispatch: { [unowned self] in dispatched.insert($2) })
+        core: base.core, tracer: base.tracer, responder: base.responder, peers: { _, _ in },
+        dispatch: { [unowned self] in dispatched.insert($2) },
+        guards: RequestRouter.Guards(
+            gate: gate, admission: base.admission, rateLimits: base.rateLimits, refusals: base.refusals))
     let transport = FakeTransport()
     let peers = FakePeerChannel()
     private let events: Mailbox<NodeLogEvent>
@@ -138,9 +141,11 @@ final class ComponentHarness {
         let memberList = try MemberList(configuration)
         var restored = try createReplica(configuration, memberList)
         gate = ConnectionGate(configuration, try PeerKeyring(name: "n1", keys: []))
+        main = MainLoopServices(
+            configuration, memberList: memberList, socket: try UDPSocket(on: "127.0.0.1:0"),
+            hasAuditFile: false)
         let shared = try SharedServices(
-            configuration, memberList: memberList, clock: LoopClock(), transport: transport, gate: gate,
-            socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil)
+            configuration, main: main, clock: LoopClock(), transport: transport, gate: gate, auditFile: nil)
         environment = NodeEnvironment(
             configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger
         ) {
@@ -151,19 +156,20 @@ final class ComponentHarness {
             newDisk: restored.newDisk, at: environment.now)
         core = ReplicaCore(
             environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
-        datagrams = shared.mainLoop.datagrams
-        services = RequestServices(
-            core: core, shared: shared,
-            resources: ReplicaResources(
-                queues: try ReplicaQueues(), peerChannel: peers, directory: restored.directory))
-        passwords = PasswordVerifier(services: services)
-        services.admissionHost.authority = passwords
+        datagrams = main.datagrams
+        var resources = ReplicaResources(
+            queues: try ReplicaQueues(), peerChannel: peers, directory: restored.directory)
+        resources.outbox = main.outbox
+        base = BaseComponents(core: core, shared: shared, resources: resources)
+        passwords = PasswordVerifier(
+            core: base.core, passwords: main.passwords, admission: base.admission, responder: base.responder)
+        base.admissionHost.authority = passwords
         guard members == 1 else { return }
         advance(by: .seconds(2))
         core.step(.timeout)
         settle()
         try #require(core.isLeader)
-        services.submitter.submitInternal(.agree(.newest))
+        base.submitter.submitInternal(.agree(.newest))
         settle()
     }
 
@@ -199,9 +205,9 @@ final class ComponentHarness {
     ) throws -> ((request: Request, plan: Plan, route: RouteIndex), RequestHandle) {
         let request = Request(
             method: method, target: target, fields: [("Host", "n1")] + fields, body: Array(body.utf8))
-        let (plan, route) = services.responder.api.planAndRoute(for: request, defersBody: false)
+        let (plan, route) = base.responder.api.planAndRoute(for: request, defersBody: false)
         let handle = transport.open()
-        services.inFlight.begin(
+        base.inFlight.begin(
             InFlightRequest(
                 audited: .of(request, plan, on: route), connectionInfo: transport.connectionInfo(of: handle),
                 startedAt: environment.now), on: handle)
@@ -210,7 +216,7 @@ final class ComponentHarness {
 
     /// Takes a GET through the request router and admission.
     func route(_ target: String, fields: [(name: String, value: String)] = []) -> RequestHandle {
-        services.shared.scheduler.beginTurn(at: environment.now)
+        base.shared.scheduler.beginTurn(at: environment.now)
         let handle: RequestHandle = transport.open()
         router.route(Request(method: .get, target: target, fields: [("Host", "n1")] + fields), on: handle)
         return handle

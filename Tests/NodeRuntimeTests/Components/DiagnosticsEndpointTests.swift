@@ -1,6 +1,7 @@
 import API
 import Diagnostics
 import HTTP
+import NodeServices
 import Primitives
 import Replication
 import Store
@@ -18,13 +19,26 @@ import Transport
         let sources = DiagnosticsCollector.Sources(
             process: { stats }, replica: { [] }, watchers: { (0, 0) }, rejectedConnections: { 0 },
             peerVersion: { _ in nil })
-        let collector = DiagnosticsCollector(services: harness.services, sources: sources)
+        let collector = DiagnosticsCollector(
+            core: harness.base.core, sources: sources,
+            observers: DiagnosticsCollector.Observers(
+                doctor: harness.base.doctor, metrics: harness.base.metrics, trail: harness.base.trail,
+                health: harness.base.health),
+            process: DiagnosticsCollector.Process(
+                gate: harness.base.gate, datagrams: harness.main.datagrams,
+                faultControl: harness.main.faultControl, scheduler: harness.base.shared.scheduler,
+                auditFile: harness.base.shared.auditFile))
         let breakdown = MemoryBreakdown(
             counted: core.node.replica.memoryUsage, used: 0,
             caches: core.keyspace.coordination.budget, entryCache: 0, inboxes: 0, responses: 0)
         let endpoint = DiagnosticsEndpoint(
-            services: harness.services, validator: PeerValidator(services: harness.services),
-            collector: collector, memoryBreakdown: { breakdown })
+            core: harness.base.core, gate: harness.base.gate, responder: harness.base.responder,
+            permissions: harness.base.permissions, collector: collector, memoryBreakdown: { breakdown },
+            peers: DiagnosticsEndpoint.Peers(
+                peerChannel: harness.base.peerChannel,
+                validator: PeerValidator(
+                    core: harness.base.core, gate: harness.base.gate, responder: harness.base.responder,
+                    submitter: harness.base.submitter), faultControl: harness.main.faultControl))
         return endpoint
     }
 

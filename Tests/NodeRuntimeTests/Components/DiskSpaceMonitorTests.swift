@@ -18,7 +18,9 @@ import Testing
     init() throws {
         harness = try ComponentHarness()
         queues = try ReplicaQueues()
-        monitor = DiskSpaceMonitor(services: harness.services, queues: queues)
+        monitor = DiskSpaceMonitor(
+            core: harness.base.core, metrics: harness.base.metrics,
+            logWorkers: harness.base.shared.workers.logs(for: harness.base.environment), queues: queues)
     }
 
     private func usage(free: Int) -> DiskUsage {
@@ -42,7 +44,7 @@ import Testing
 
     @Test func `a shortage begins and ends with a measurement`() {
         monitor.record(usage(free: 0))
-        #expect(monitor.shortage != nil && harness.services.shared.ledger.disk?.space.free == 0)
+        #expect(monitor.shortage != nil && harness.base.shared.ledger.disk?.space.free == 0)
         monitor.record(nil)
         #expect(monitor.shortage != nil)
         monitor.record(usage(free: budget.needed * 2))
@@ -50,7 +52,7 @@ import Testing
     }
 
     @Test func `another replica's measurement is not relied on if it shows little space`() throws {
-        harness.services.shared.ledger.disk = (usage(free: 0).space, harness.environment.now)
+        harness.base.shared.ledger.disk = (usage(free: 0).space, harness.environment.now)
         monitor.check()
         #expect(monitor.shortage == nil && awaitMeasurement() != nil)
     }

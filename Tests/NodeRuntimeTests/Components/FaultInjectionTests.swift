@@ -21,8 +21,11 @@ import Transport
         harness = try ComponentHarness(members: 2)
         peer = harness.environment.memberList.peers[0].id
         let control = FaultControl()
-        injector = FaultInjector(services: harness.services, control: control)
-        endpoint = FaultEndpoint(services: harness.services, faultControl: control, injector: injector)
+        injector = FaultInjector(
+            core: harness.base.core, peerChannel: harness.base.peerChannel, control: control)
+        endpoint = FaultEndpoint(
+            core: harness.base.core, peerChannel: harness.base.peerChannel, tracer: harness.base.tracer,
+            responder: harness.base.responder, faultControl: control, injector: injector)
     }
 
     @discardableResult private func setFault(_ effect: String, to name: String = "n2") throws -> RequestHandle

@@ -34,7 +34,7 @@ private final class TwoLoops {
         self.poller = poller
         http = HTTPTransport(clock: LoopClock(), server: server, inbound: [])
         other = LoopTransport(
-            for: http, node: PublishedProcessView(of: harness.services.shared), wakeup: wakeup)
+            for: http, node: PublishedProcessView(of: harness.base.shared), wakeup: wakeup)
         try request()
     }
 

@@ -20,15 +20,37 @@ import Testing
     init() throws {
         harness = try ComponentHarness()
         let directory = ParticipantDirectory(environment: harness.environment, core: harness.core)
-        receiver = MessageReceiver(services: harness.services, directory: directory)
-        harness.services.delegates.links = receiver
-        reader = InboxReader(services: harness.services)
+        receiver = MessageReceiver(
+            core: harness.base.core, inboxes: harness.main.inboxes, outbox: harness.base.outbox,
+            datagrams: harness.main.datagrams, tracer: harness.base.tracer, clocks: harness.base.clocks,
+            directory: directory)
+        harness.base.delegates.links = receiver
+        reader = InboxReader(
+            core: harness.base.core, delegates: harness.base.delegates, submitter: harness.base.submitter,
+            clocks: harness.base.clocks, tracer: harness.base.tracer, health: harness.base.health,
+            responder: harness.base.responder)
         let peerSender = PeerSender(
-            services: harness.services, injector: nil, validator: PeerValidator(services: harness.services))
+            core: harness.base.core, transport: harness.base.transport, peerChannel: harness.base.peerChannel,
+            clocks: harness.base.clocks, injector: nil,
+            validator: PeerValidator(
+                core: harness.base.core, gate: harness.base.gate, responder: harness.base.responder,
+                submitter: harness.base.submitter),
+            observers: PeerSender.Observers(
+                metrics: harness.base.metrics, health: harness.base.health, explainer: harness.base.explainer)
+        )
         sender = MessageSender(
-            services: harness.services, peerSender: peerSender,
-            longPolls: LongPollManager(services: harness.services), directory: directory,
-            receiver: receiver)
+            core: harness.base.core, health: harness.base.health, outbox: harness.base.outbox,
+            clocks: harness.base.clocks,
+            routes: MessageSender.Routes(
+                datagrams: harness.main.datagrams, peerSender: peerSender, directory: directory,
+                receiver: receiver),
+            clients: MessageSender.Clients(
+                responder: harness.base.responder, permissions: harness.base.permissions,
+                longPolls: LongPollManager(
+                    core: harness.base.core, waiters: harness.base.waiters, outbox: harness.base.outbox,
+                    tracer: harness.base.tracer, responder: harness.base.responder,
+                    submitter: harness.base.submitter, rateLimits: harness.base.rateLimits),
+                tracer: harness.base.tracer))
     }
 
     @discardableResult
@@ -44,11 +66,11 @@ import Testing
 
     @Test func `a message stays in the inbox until it is acknowledged`() throws {
         try send("hello", to: "n1")
-        let message = try #require(harness.services.inboxes["n1"].first(1, channel: nil).first).item
+        let message = try #require(harness.main.inboxes["n1"].first(1, channel: nil).first).item
         #expect(message.body == Array("hello".utf8) && reader.depth(of: "n1") == 1)
-        #expect(harness.services.outbox.record(message.id)?.isFinal == false)
-        #expect(receiver.consume(harness.services.inboxes["n1"].messages, from: "n1", by: nil) == 1)
-        #expect(reader.depth(of: "n1") == 0 && harness.services.outbox.record(message.id)?.isFinal == true)
+        #expect(harness.base.outbox.record(message.id)?.isFinal == false)
+        #expect(receiver.consume(harness.main.inboxes["n1"].messages, from: "n1", by: nil) == 1)
+        #expect(reader.depth(of: "n1") == 0 && harness.base.outbox.record(message.id)?.isFinal == true)
     }
 
     @Test func `a retry with the same idempotency key sends nothing`() throws {
@@ -82,7 +104,7 @@ import Testing
     @Test func `reading counts attempts, and moves the clocks past those of the sender`() throws {
         log(1, on: "c", at: 1_000)
         #expect(try items().map(\.attempt) == [1] && items().map(\.attempt) == [2])
-        #expect(try #require(harness.services.clocks.stamp.lamport) > 1_000)
+        #expect(try #require(harness.base.clocks.stamp.lamport) > 1_000)
     }
 
     @Test func `upto covers the earlier messages of its channel, logged or not`() throws {

@@ -16,9 +16,7 @@ import WAL
 private final class RunningNode {
     let loop: NodeLoop
     let address: String
-    private let diskQueue: WorkQueue<LogCommand>
-    private let mailbox: Mailbox<ReplicaInput>
-    private let logWorker: WorkerHandle
+    private let root: HostedReplica
 
     init(in directory: TemporaryDirectory) throws {
         var configuration = NodeConfiguration(
@@ -30,46 +28,35 @@ private final class RunningNode {
         address = "\(server.boundAddress)"
         let poller = try Poller()
         try server.register(with: poller)
-        let queues = try ReplicaQueues()
-        mailbox = queues.mailbox
-        diskQueue = queues.disk
 
         let memberList = try MemberList(configuration)
-        var restored = try createReplica(configuration, memberList)
+        let restored = try createReplica(configuration, memberList)
         let http = HTTPTransport(clock: LoopClock(), server: server, inbound: [])
+        let main = MainLoopServices(
+            configuration, memberList: memberList, socket: try UDPSocket(on: "127.0.0.1:0"),
+            hasAuditFile: false)
         let shared = try SharedServices(
-            configuration, memberList: memberList, clock: http.clock, transport: http, gate: gate,
-            socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil)
+            configuration, main: main, clock: http.clock, transport: http, gate: gate, auditFile: nil)
         let environment = NodeEnvironment(
             configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger
         ) { _ in }
-        let eligibility = VoteEligibility(
-            localID: memberList.localID, peers: [], voterState: restored.voterState,
-            newDisk: restored.newDisk,
-            at: Clock.now())
-        let core = ReplicaCore(
-            environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
         let process = ProcessResources(
-            shared: shared, http: http, mailbox: try Mailbox(capacity: 4),
+            shared: shared, main: main, http: http, mailbox: try Mailbox(capacity: 4),
             peers: try PeerClient(
                 cluster: memberList.cluster, localID: memberList.localID, limits: PeerLimits(),
                 files: ClientFiles()),
             resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
             ioThreads: try IOThreadPool(count: 0))
         var resources = ReplicaResources(
-            queues: queues, peerChannel: FakePeerChannel(), directory: restored.directory)
-        resources.faultControl = shared.mainLoop.faultControl
-        loop = NodeLoop(
-            core: core, resources: resources, process: process, poller: poller, signals: try SignalSource([]))
-        logWorker = shared.workers.rootLog.start(
-            LogWorker(log: restored.log, inbox: diskQueue, reports: mailbox), reading: diskQueue)
+            queues: try ReplicaQueues(), peerChannel: FakePeerChannel(), directory: restored.directory)
+        resources.faultControl = main.faultControl
+        root = HostedReplica(
+            restored, seed: 1, environment: environment, shared: shared, resources: resources)
+        loop = NodeLoop(root: root, process: process, poller: poller, signals: try SignalSource([]))
         try loop.prepare()
     }
 
-    deinit {
-        diskQueue.deliver(.stop)
-        logWorker.join()
-    }
+    deinit { root.stop() }
 
     /// Sends `request`, and runs turns until the bytes received contain `marker`.
     func exchange(_ request: String, on socket: borrowing Descriptor, until marker: String) throws -> String {
@@ -80,7 +67,7 @@ private final class RunningNode {
         while !received.contains(marker) {
             try #require(Clock.now() < deadline, "received only: \(received)")
             // An idle loop would wait without a deadline, and the test would hang instead of failing.
-            mailbox.wakeup.signal()
+            root.mailbox.wakeup.signal()
             loop.turn()
             let transfer = buffer.withUnsafeMutableBytes { socket.receive(into: $0) }
             if case .transferred(let count) = transfer {
@@ -121,7 +108,7 @@ private final class RunningNode {
                 #expect(head.hasPrefix("HTTP/1.1 200"), "\(target)")
                 clients.append(client.release())
             }
-            #expect(node.loop.components.replica.services.streams.count == 4)
+            #expect(node.loop.components.replica.base.streams.count == 4)
         }
         // Every component retains the environment, so it outlives any leaked one.
         #expect(environment == nil)

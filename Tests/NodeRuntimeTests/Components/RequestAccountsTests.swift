@@ -14,7 +14,7 @@ import Testing
 
     init() throws {
         harness = try ComponentHarness()
-        limits = harness.services.rateLimits
+        limits = harness.base.rateLimits
         let token = NewToken { ($0.id, $0.digest) = ("t0", Redacted([1])) }
         harness.commit(.act(BootstrapAccess { ($0.user, $0.token) = ("root", token) }))
     }

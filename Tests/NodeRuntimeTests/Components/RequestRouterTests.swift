@@ -37,10 +37,10 @@ import Testing
     @Test func `a valid token identifies the caller of that request only`() {
         let handle: RequestHandle = request(secret: Self.secret)
         #expect(harness.dispatched == [handle])
-        #expect(harness.services.permissions.user(on: handle) == "root")
+        #expect(harness.base.permissions.user(on: handle) == "root")
         let next = RequestHandle(slot: handle.slot, generation: handle.generation + 1)
-        #expect(harness.services.permissions.user(on: next) == nil)
-        #expect(!harness.services.permissions.allows(RequiredPermission(.read, .kv), on: next))
+        #expect(harness.base.permissions.user(on: next) == nil)
+        #expect(!harness.base.permissions.allows(RequiredPermission(.read, .kv), on: next))
     }
 
     @Test func `a request without credentials is rejected at once`() {
@@ -59,7 +59,7 @@ import Testing
         let handle: RequestHandle = harness.route(
             "/kv/a", fields: [("Authorization", "Basic bm9ib2R5OnNlY3JldA==")])
         harness.confirmReads()
-        #expect(harness.services.admission.scheduler.pendingCount == 1 && harness.status(of: handle) == nil)
-        harness.services.shared.workers.passwords.finish()
+        #expect(harness.base.admission.scheduler.pendingCount == 1 && harness.status(of: handle) == nil)
+        harness.base.shared.workers.passwords.finish()
     }
 }

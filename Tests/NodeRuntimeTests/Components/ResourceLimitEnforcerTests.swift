@@ -22,11 +22,17 @@ import Testing
     init() throws {
         harness = try ComponentHarness()
         resources = ResourceLimitEnforcer(
-            services: harness.services, checkpointQueue: WorkQueue(capacity: 4),
-            diskSpace: DiskSpaceMonitor(services: harness.services, queues: try ReplicaQueues()),
-            publish: { [probe] shortage, _ in probe.published = shortage },
-            measureMemory: { [probe] in probe.usedMemory + probe.freedMemory },
-            trimMemory: { [probe] in probe.freedMemory = 0 })
+            core: harness.base.core, doctor: harness.base.doctor, submitter: harness.base.submitter,
+            diskSpace: DiskSpaceMonitor(
+                core: harness.base.core, metrics: harness.base.metrics,
+                logWorkers: harness.base.shared.workers.logs(for: harness.base.environment),
+                queues: try ReplicaQueues()), publish: { [probe] shortage, _ in probe.published = shortage },
+            consumers: ResourceLimitEnforcer.Consumers(
+                transport: harness.base.transport, node: harness.base.shared.node,
+                buffers: harness.base.buffers, checkpointQueue: WorkQueue(capacity: 4)),
+            heap: ResourceLimitEnforcer.Heap(
+                measureMemory: { [probe] in probe.usedMemory + probe.freedMemory },
+                trimMemory: { [probe] in probe.freedMemory = 0 }))
     }
 
     private func check() {
@@ -79,22 +85,22 @@ import Testing
 
     @Test func `output that is not allocated yet does not raise the limit on responses`() {
         check()
-        let limit = harness.services.buffers.limit
+        let limit = harness.base.buffers.limit
         harness.transport.bufferedOutput = 300 << 20
         harness.advance(by: .seconds(1))
         check()
-        #expect(harness.services.buffers.limit <= limit + probe.usedMemory / 2)
+        #expect(harness.base.buffers.limit <= limit + probe.usedMemory / 2)
     }
 
     @Test func `freed memory is trimmed before it makes responses wait`() {
         check()
-        let limit = harness.services.buffers.limit
+        let limit = harness.base.buffers.limit
         harness.transport.bufferedOutput = limit / 10 * 9
         probe.usedMemory += harness.transport.bufferedOutput
         probe.freedMemory = limit / 5
         harness.advance(by: .seconds(1))
         check()
-        #expect(harness.services.buffers.limit == limit)
+        #expect(harness.base.buffers.limit == limit)
     }
 
     @Test func `an idle node notices a shortage within half a second`() {

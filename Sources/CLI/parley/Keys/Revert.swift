@@ -1,8 +1,8 @@
 import ArgumentParser
+import Backups
 import CLISupport
 import Commands
 import Glibc
-import NodeStorage
 import ParleyClient
 import Primitives
 import Store

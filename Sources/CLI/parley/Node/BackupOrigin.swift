@@ -1,7 +1,7 @@
+import Backups
 import CLISupport
 import Commands
 import Glibc
-import NodeStorage
 import Primitives
 import Store
 

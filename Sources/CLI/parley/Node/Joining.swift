@@ -1,11 +1,11 @@
 import ArgumentParser
+import Backups
 import CLISupport
 import Commands
 import Glibc
 import JSON
 import Logging
 import NodeSettings
-import NodeStorage
 import ParleyClient
 import Platform
 import Primitives

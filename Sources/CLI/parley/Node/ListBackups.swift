@@ -1,8 +1,8 @@
 import ArgumentParser
+import Backups
 import CLISupport
 import Glibc
 import JSON
-import NodeStorage
 import ParleyClient
 import Primitives
 

@@ -1,7 +1,7 @@
 import ArgumentParser
+import Backups
 import CLISupport
 import Glibc
-import NodeStorage
 import Primitives
 
 struct Promote: ParsableCommand {

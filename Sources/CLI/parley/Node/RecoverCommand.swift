@@ -1,8 +1,8 @@
 import ArgumentParser
+import Backups
 import CLISupport
 import Commands
 import NodeSettings
-import NodeStorage
 import ParleyClient
 import Platform
 import Primitives

@@ -1,9 +1,9 @@
 import ArgumentParser
+import Backups
 import CLISupport
 import Commands
 import Glibc
 import JSON
-import NodeStorage
 import Primitives
 
 /// `parley ns`. It is assembled here, because only this target can read backups.

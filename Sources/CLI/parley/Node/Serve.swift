@@ -1,4 +1,5 @@
 public import ArgumentParser
+import Backups
 import CLISupport
 import Glibc
 public import Logging
@@ -6,7 +7,6 @@ import Migration
 import NodeRuntime
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 public import Telemetry

@@ -1,9 +1,9 @@
 import ArgumentParser
+import Backups
 import CLISupport
 import Commands
 import Glibc
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 

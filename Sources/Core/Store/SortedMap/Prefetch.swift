@@ -1,4 +1,4 @@
-import CMemory
+import CPrimitives
 
 // Records are scattered across the heap, so a scan would stall on a CPU cache miss at each one. Prefetching
 // the next records halves the scan time.

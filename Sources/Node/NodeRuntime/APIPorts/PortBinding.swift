@@ -17,18 +17,18 @@ final class PortBinding {
 
     init(_ socket: APISocket, in context: PortContext) {
         self.context = context
-        context.shared.limiter.add(socket.meter)
+        context.limiter.add(socket.meter)
     }
 
     var deadline: Instant { admission?.deadline ?? .never }
 
     func bind(to replica: ReplicaAdapter?) {
         self.replica = replica
-        admission = replica?.handle.admission
+        admission = replica?.hosted.admission
     }
 
     func violation(by client: ClientInfo) -> TransportPolicy.Violation? {
-        context.shared.gate.policy.violation(
+        context.gate.policy.violation(
             isEncrypted: client.isEncrypted, hasCertificate: client.certificateName != nil,
             isRemote: client.isRemote, isAuthEnabled: admission?.isAuthEnabled ?? context.status.isAuthEnabled
         )
@@ -86,25 +86,15 @@ final class PortBinding {
     /// Writes a call's audit record. `status` is nil if its client is gone.
     func audit(_ ticket: Ticket, _ method: HTTP.Method, path: [UInt8], status: Int?, denial: ProblemCode?) {
         if let denial, denial != .rateLimited {
-            context.notifyRoot { $0.services.doctor.recordRejection(denial, at: $0.now) }
+            context.notifyRoot { $0.replica.doctor.recordRejection(denial, at: $0.now) }
         }
         let request: AuditedRequest = AuditedRequest(method, path: path, of: ticket)
-        if let auditor = replica?.handle.auditor {
+        if let auditor = replica?.hosted.auditor {
             return auditor.record(
                 request, from: ticket.client, by: ticket.principal, status: status, problem: denial)
         }
         context.notifyRoot { [client = ticket.client, user = ticket.principal] in
-            $0.handle.auditor.record(request, from: client, by: user, status: status, problem: denial)
+            $0.replica.auditor.record(request, from: client, by: user, status: status, problem: denial)
         }
-    }
-}
-
-extension RootReplica {
-    /// Logs that a port is open, and returns its URL.
-    @discardableResult func announce(_ socket: APISocket, of apiName: String) -> String {
-        let scope: String = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
-        let url: String = socket.url(on: memberList.localMember, usesTLS: configuration.tls != nil)
-        report(.notice("serving the \(apiName) API\(scope) at \(url)"))
-        return url
     }
 }

@@ -9,16 +9,16 @@ class ReplicaAdapter: EnvironmentAccess {
     static let timeout = Instant.TimeAmount.seconds(5)
 
     let environment: NodeEnvironment
-    let handle: ReplicaHandle
+    let hosted: HostedReplica
     let core: ReplicaCore
     /// Nil for the root replica.
     let namespace: NamespaceReplica?
     /// Whether the replica has input that only its next turn will process.
     final var needsTurn = false
 
-    init(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
-        (environment, core) = (handle.environment, handle.core)
-        self.handle = handle
+    init(_ hosted: HostedReplica, namespace: NamespaceReplica?) {
+        (environment, core) = (hosted.environment, hosted.core)
+        self.hosted = hosted
         self.namespace = namespace
     }
 

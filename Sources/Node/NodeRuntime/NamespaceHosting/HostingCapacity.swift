@@ -1,6 +1,6 @@
+import Backups
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import ReplicaRuntime
 import Security
@@ -24,11 +24,11 @@ struct HostingCapacity {
     private let connectionsPerPort: Int
     private let descriptorLimit: Int = ProcessLimits.raiseDescriptorLimit(0)
 
-    init(environment: NodeEnvironment, process: ProcessResources) {
+    init(environment: NodeEnvironment, http: HTTPTransport, sockets: [APISocket]) {
         self.environment = environment
-        http = process.http
-        sockets = process.etcdSockets + process.consulSockets
-        connectionsPerPort = process.http.maxConnections
+        self.http = http
+        self.sockets = sockets
+        connectionsPerPort = http.maxConnections
     }
 
     /// Takes the descriptors of the replicas from the clients' share, if the limit is too low for both.

@@ -13,10 +13,12 @@ final class NamespaceComponents {
     let peerRouter: PeerRequestRouter
     let relay: RelayService
     let ports: PortHost
+    private let http: HTTPTransport
+    private let calls: NodeScheduler
     private let startup: StartupMonitor
     private let stopChecks: StopCheckHandler
     private let shardStatus: ShardStatusHandler
-    private let health: MemberHealth
+    private let ranking: NodeRanking
     private let hostFailures: HostFailureMonitor
     private let evictor: LeaderEvictor
     private let balancer: LeaderBalancer
@@ -25,54 +27,78 @@ final class NamespaceComponents {
     private let sizeLimits: SizeLimitController
     private let quotas: QuotaController
     private let monitor: NamespaceMonitor
-    private let restores: RestoreComponents
-    private let location: LocationMonitor
+    private let backups: BackupComponents
 
-    init(_ components: RootComponents) {
+    init(_ components: NodeComponents) {
         let replica: ReplicaComponents = components.replica
-        root = RootReplica(components)
-        host = NamespaceHost(root: root)
-        location = LocationMonitor(root: root, host: host)
-        health = MemberHealth(root: root, host: host)
+        let base: BaseComponents = replica.base
+        let process: ProcessResources = components.process
+        root = components.root
+        http = process.http
+        calls = process.shared.scheduler
+        let loops: ReplicaLoops = ReplicaLoops(
+            root: root, transport: http, ioThreads: process.ioThreads, peers: process.peers,
+            shared: process.shared)
+        let capacity: HostingCapacity = HostingCapacity(
+            environment: root.environment, http: http, sockets: process.etcdSockets + process.consulSockets)
+        host = NamespaceHost(
+            root: root, workers: process.shared.workers, memory: process.shared.memory, loops: loops,
+            capacity: capacity)
+        ranking = NodeRanking(root: root, host: host)
         hostFailures = HostFailureMonitor(root: root, host: host)
-        relay = RelayService(root: root, host: host, health: health)
-        router = NamespaceRouter(root: root, rootRouter: components, host: host, relay: relay)
-        peerRouter = PeerRequestRouter(root: root, rootRouter: components, host: host, clients: router)
-        controller = PlacementController(root: root, host: host, health: health)
-        reporter = NodeReporter(root: root, host: host)
-        ports = PortHost(root: root, host: host)
+        let selector: ReplicaSelector = ReplicaSelector(
+            root: root, datagrams: process.main.datagrams, peers: process.peers, host: host, ranking: ranking)
+        let client: RelayClient = RelayClient(
+            root: root, peers: process.peers, responder: base.responder, transport: http,
+            permissions: base.permissions, gate: base.gate, selector: selector)
+        relay = RelayService(client: client, scheduler: base.admission.scheduler, rateLimits: base.rateLimits)
+        let responder: NamespaceResponder = NamespaceResponder(
+            root: root, responder: base.responder, transport: http, gate: base.gate, relay: client,
+            frontend: RelayFrontend(transport: http, rateLimits: base.rateLimits, refusals: base.refusals))
+        router = NamespaceRouter(root: root, transport: http, host: host, relay: relay, responder: responder)
+        peerRouter = PeerRequestRouter(
+            root: root, responder: base.responder, transport: http, gate: base.gate, host: host,
+            clients: router)
+        controller = PlacementController(root: root, host: host, ranking: ranking)
+        reporter = NodeReporter(root: root, resources: replica.operations.resources, host: host)
+        ports = PortHost(root: root, scheduler: calls, host: host)
         sizeLimits = SizeLimitController(root: root, host: host)
         quotas = QuotaController(root: root, host: host)
         monitor = NamespaceMonitor(
             root: root, host: host, relay: relay, ports: ports.monitor, sizeLimits: sizeLimits)
-        let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: replica.network)
+        let survey: ReplicaSurvey = ReplicaSurvey(
+            root: root, peerChannel: base.peerChannel, responder: base.responder, host: host,
+            validator: replica.network.validator, peerSender: replica.network.peerSender)
         startup = StartupMonitor(root: root, survey: survey, connections: replica.cluster.peerConnections)
-        stopChecks = StopCheckHandler(root: root, survey: survey)
-        shardStatus = ShardStatusHandler(root: root, survey: survey)
-        evictor = LeaderEvictor(root: root, host: host, health: health)
-        balancer = LeaderBalancer(root: root, host: host, health: health)
-        restores = RestoreComponents(root: root, host: host, survey: survey, relay: relay)
+        stopChecks = StopCheckHandler(root: root, responder: base.responder, survey: survey)
+        shardStatus = ShardStatusHandler(
+            root: root, responder: base.responder, permissions: base.permissions, survey: survey)
+        evictor = LeaderEvictor(root: root, host: host, ranking: ranking)
+        balancer = LeaderBalancer(root: root, host: host, ranking: ranking)
+        backups = BackupComponents(root: root, base: base, host: host, survey: survey, relay: relay)
+        connect(to: components, survey: survey)
+    }
 
+    private func connect(to components: NodeComponents, survey: ReplicaSurvey) {
+        let replica: ReplicaComponents = components.replica
         components.peerRouter.next = survey
         components.queries.checkStop = { [unowned stopChecks] in stopChecks.serve($0, $1, on: $2) }
         components.queries.describeNamespaces = { [unowned shardStatus] in shardStatus.serve($0, $1, on: $2) }
-        components.queries.restore = { [unowned restores] in restores.handler.serve($0, on: $1) }
-        replica.operations.statusReporter.startupChecks = { [unowned startup, unowned health] in
-            startup.checks + [health.readinessCheck]
+        components.queries.restore = { [unowned backups] in backups.handler.serve($0, on: $1) }
+        replica.operations.statusReporter.startupChecks = { [unowned startup, unowned ranking] in
+            startup.checks + [ranking.readinessCheck]
         }
         startup.onReady = balancer.begin
         evictor.onRecovery = balancer.begin
         host.onCatalogueChanged = {
             [
-                unowned router, unowned controller, unowned sizeLimits, unowned restores, unowned balancer,
-                unowned location
+                unowned router, unowned controller, unowned sizeLimits, unowned backups, unowned balancer
             ] in
-            location.catalogueChanged()
             balancer.catalogueChanged()
             router.retrySoon()
             controller.catalogueChanged()
             sizeLimits.catalogueChanged()
-            restores.catalogueChanged()
+            backups.catalogueChanged()
         }
         host.loops.onReport = { [unowned self] in handle($0) }
         replica.network.injector?.onPause = { [unowned host] in host.loops.pause(for: $0) }
@@ -80,13 +106,13 @@ final class NamespaceComponents {
         replica.drain.areDependentsDrained = { [unowned host, unowned relay] in
             host.isDrained && relay.isIdle
         }
-        components.collector.namespaceChecks = { [unowned monitor, unowned health, unowned location] in
-            monitor.checks() + health.checks + location.checks
+        components.collector.namespaceChecks = { [unowned monitor, unowned ranking, unowned backups] in
+            monitor.checks() + ranking.checks + backups.location.checks
         }
         components.collector.namespaceRejections = { [unowned monitor] in monitor.rejections }
-        replica.operations.exporter.namespaceCounts = { [unowned monitor, unowned location] in
+        replica.operations.exporter.namespaceCounts = { [unowned monitor, unowned backups] in
             var counts: NamespaceMetrics.Counts = monitor.counts
-            counts.backupLag = max(counts.backupLag, location.unreportedLag)
+            counts.backupLag = max(counts.backupLag, backups.location.unreportedLag)
             return counts
         }
         replica.operations.sampler.namespaceCounts = replica.operations.exporter.namespaceCounts
@@ -98,9 +124,9 @@ final class NamespaceComponents {
 
     var deadline: Instant {
         let routing: Instant = min(min(host.deadline, router.deadline), relay.deadline)
-        let placement: Instant = min(min(controller.deadline, balancer.deadline), restores.deadline)
+        let placement: Instant = min(min(controller.deadline, balancer.deadline), backups.deadline)
         let surveys: Instant = min(min(startup.deadline, stopChecks.deadline), shardStatus.deadline)
-        return min(min(routing, placement), min(surveys, min(health.deadline, location.deadline)))
+        return min(min(routing, placement), min(surveys, ranking.deadline))
     }
 
     /// Runs after the root replica's turn.
@@ -109,10 +135,9 @@ final class NamespaceComponents {
         startup.advance()
         host.gateway.publish()
         stopChecks.advance()
-        restores.advance()
-        location.advance()
+        backups.advance()
         shardStatus.advance()
-        health.advance()
+        ranking.advance()
         hostFailures.advance()
         evictor.advance()
         balancer.advance()
@@ -131,7 +156,7 @@ final class NamespaceComponents {
         switch report {
         case .status(let status, let id): host.recordStatus(status, of: id.group)
         case .returned(let routed):
-            guard root.transport.isWaiting(routed.handle) else { return }
+            guard http.isWaiting(routed.handle) else { return }
             if let route = routed.route {
                 router.serveOrPark(NamespaceRequest(routed, route))
             } else {
@@ -145,8 +170,8 @@ final class NamespaceComponents {
         case .closed(let replica): host.recordClose(of: replica)
         case .result: break
         case .fatal(let reason): root.environment.failure = reason
-        case .rejections(let count): root.process.shared.scheduler.monitor.onRejections(count)
-        case .responseShortage: root.process.shared.scheduler.responses.recordShortage()
+        case .rejections(let count): calls.monitor.onRejections(count)
+        case .responseShortage: calls.responses.recordShortage()
         }
     }
 

@@ -8,12 +8,12 @@ import ReplicaRuntime
 final class NamespaceDriver: EventSource {
     private let namespaces: NamespaceComponents
     private let http: HTTPTransport
-    private let rootWatches: WatchManager
+    private let root: HostedReplica
 
-    init(_ namespaces: NamespaceComponents) {
+    init(_ namespaces: NamespaceComponents, http: HTTPTransport) {
         self.namespaces = namespaces
-        http = namespaces.root.transport
-        rootWatches = namespaces.root.watches
+        self.http = http
+        root = namespaces.root.replica
     }
 
     var deadline: Instant { namespaces.deadline }
@@ -33,15 +33,15 @@ final class NamespaceDriver: EventSource {
                 namespaces.peerRouter.route(request, on: handle)
             case .request(let handle, let request): namespaces.router.route(request, on: handle)
             case .closed(let handle):
-                namespaces.root.responder.notifyClosed(handle)
+                root.requestClosed(handle)
                 namespaces.router.requestClosed(handle)
                 namespaces.relay.requestClosed(handle)
             case .drained(let handle):
-                rootWatches.reportUnsent(on: handle)
+                root.requestDrained(handle)
                 namespaces.router.requestDrained(handle)
                 namespaces.relay.requestDrained(handle)
             case .peerClosed(let connection):
-                namespaces.root.peerConnections.remove(connection)
+                root.peerClosed(connection)
                 namespaces.host.loops.broadcast(.peerClosed(connection))
             }
         }

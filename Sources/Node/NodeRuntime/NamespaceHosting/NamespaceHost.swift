@@ -1,8 +1,8 @@
+import Backups
 import Consensus
 import HTTP
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import ReplicaRuntime
@@ -37,6 +37,7 @@ final class NamespaceHost: EnvironmentAccess {
     let environment: NodeEnvironment
     let finalBackups: FinalBackupQueue
     private let root: RootReplica
+    private let memory: SharedMemoryGauge
     let loops: ReplicaLoops
     let gateway: RootGateway
     private let capacity: HostingCapacity
@@ -60,8 +61,7 @@ final class NamespaceHost: EnvironmentAccess {
     private var isPreparing: Bool = true
     /// The entries of the catalogue that have a replica on this node.
     private var assigned: [ReplicaDirectory: Namespace] = [:]
-    /// The backups' description of each namespace, without a shard's own entry.
-    private var descriptions: [String: StoreDescription] = [:]
+    private var descriptions: BackupDescriptions = BackupDescriptions()
     /// Whether a directory has become unused since the last reconciliation.
     private var hasClosed: Bool = false
     private(set) var failures: Failures = Failures()
@@ -74,16 +74,20 @@ final class NamespaceHost: EnvironmentAccess {
     /// Called with the locks of a closed replica whose group is no longer in the catalogue.
     var onGroupEnded: (Namespace, ReplicaLocks) -> Void = { _, _ in }
 
-    init(root: RootReplica) {
+    init(
+        root: RootReplica, workers: NodeWorkers, memory: SharedMemoryGauge, loops: ReplicaLoops,
+        capacity: HostingCapacity
+    ) {
+        self.memory = memory
         environment = root.environment
         self.root = root
-        loops = ReplicaLoops(root: root)
+        self.loops = loops
         gateway = RootGateway(root: root, loops: loops)
         finalBackups = FinalBackupQueue(environment: root.environment)
-        loader = ReplicaLoader(environment: root.environment, workers: root.process.shared.workers)
-        directories = DirectoryInventory(root.configuration, pool: root.process.shared.workers.maintenance)
+        loader = ReplicaLoader(environment: root.environment, workers: workers)
+        directories = DirectoryInventory(root.configuration, pool: workers.maintenance)
         ownership = ReplicaOwnership(core: root.core, directories: directories)
-        capacity = HostingCapacity(environment: root.environment, process: root.process)
+        self.capacity = capacity
     }
 
     /// Runs `body` on the event loop of each serving replica whose statistics match.
@@ -184,7 +188,7 @@ final class NamespaceHost: EnvironmentAccess {
         nextReconcile = .zero
         if let source = closed.backupSource { finalBackups.replicaClosed(in: directory, source) }
         // A restore of the namespace needs the catalogue up to the same time.
-        root.backups.flush()
+        root.replica.backups.flush()
         guard closed.hasFailed, !environment.isStopping, !reloading.contains(directory) else { return }
         failures.retryTimes[directory] = now + (closed.isJoining ? Self.rejoinDelay : Self.reopenDelay)
         // An incomplete copy only takes space from the other replicas.
@@ -224,12 +228,14 @@ final class NamespaceHost: EnvironmentAccess {
         let previousJobs: [RestoreJob] = exchange(&restoreJobs, with: root.core.keyspace.restoreJobs)
         if catalogue != previous || restoreJobs != previousJobs { root.persistCommitIndex() }
         // A new group can be restored only if the backups of the catalogue have it too.
-        if namespaces.contains(where: { previous[$0.name]?.group != $0.group }) { root.backups.flush() }
+        if namespaces.contains(where: { previous[$0.name]?.group != $0.group }) {
+            root.replica.backups.flush()
+        }
         lineage = ClusterLineage(of: root.core.keyspace)
-        root.backups.description = lineage.map {
+        root.replica.backups.description = lineage.map {
             StoreDescription(nil, among: namespaces.filter(\.isReady), in: $0)
         }
-        describeBackups(of: namespaces)
+        descriptions.update(namespaces, in: configuration.scheduledBackups == nil ? nil : lineage)
         assigned = [:]
         shares = BudgetShares()
         for namespace in namespaces {
@@ -281,7 +287,7 @@ final class NamespaceHost: EnvironmentAccess {
         }
         nextReconcile = min(nextReconcile, finalBackups.deadline)
         // The closed replicas have been released by now.
-        if trim.isDue { trim.isDue = !root.process.shared.memory.trim() }
+        if trim.isDue { trim.isDue = !memory.trim() }
         if trim.isDue { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
         openMissing(assigned, on: poller)
         // A new snapshot costs a visit to every replica.
@@ -316,33 +322,16 @@ final class NamespaceHost: EnvironmentAccess {
             guard replica.status.isDrained else { continue }
             trim.awaitedGroups.remove(replica.id.group)
             rebuilding.remove(replica.directory)
-            root.process.shared.memory.postponeTrim()
+            memory.postponeTrim()
             loops.close(replica)
         }
     }
 
-    private func describeBackups(of namespaces: [Namespace]) {
-        guard let lineage, configuration.scheduledBackups != nil else { return descriptions = [:] }
-        let previous: [String: StoreDescription] = exchange(&descriptions, with: [:])
-        for (name, shards) in Dictionary(grouping: namespaces, by: \.baseName) {
-            let new: StoreDescription = StoreDescription(
-                nil, among: shards.sorted { ($0.name.utf8.count, $0.name) < ($1.name.utf8.count, $1.name) },
-                in: lineage)
-            // Each shard compares the list of all shards, which is quick only if the storage is the same.
-            descriptions[name] = previous[name] == new ? previous[name] : new
-        }
-    }
-
     private func settings(of namespace: Namespace) -> ReplicaSettings {
-        let description: StoreDescription? = descriptions[namespace.baseName].map { shared in
-            var own: StoreDescription = StoreDescription(namespace, among: [], in: shared.lineage)
-            own.groups = shared.groups
-            return own
-        }
-        return ReplicaSettings(
+        ReplicaSettings(
             namespace: namespace, preferredLeader: preferredLeaders[namespace.group],
             divisor: shares.divisor(of: namespace.baseName, on: namespace.replicas.map(\.node)),
-            backupDescription: description)
+            backupDescription: descriptions[namespace])
     }
 
     /// A deferred seed is loaded only to be passed on to its hosts, as far as the memory allows.

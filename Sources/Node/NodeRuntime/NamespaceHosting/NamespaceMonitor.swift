@@ -1,8 +1,8 @@
 import API
+import Backups
 import Diagnostics
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Primitives
 import ReplicaRuntime
 import Replication
@@ -49,7 +49,7 @@ final class NamespaceMonitor: EnvironmentAccess {
         counts.relayed = relay.client.callCount
         counts.unavailablePorts = ports.checks.count
         counts.full = sizeLimits.checks.count(where: \.rejectsWrites)
-        let live: Set<NodeID> = root.liveNodes
+        let live: Set<NodeID> = root.replica.health.liveNodes
         counts.degraded = host.loops.all.count { replica in
             replica.namespace.isReady
                 && replica.namespace.voters.count { live.contains($0.node) } < replica.namespace.replicaCount
@@ -70,7 +70,7 @@ final class NamespaceMonitor: EnvironmentAccess {
     }
 
     func checks() -> [any DiagnosticCheck] {
-        let live = root.liveNodes
+        let live = root.replica.health.liveNodes
         let groups = Set(host.catalogue.values.map(\.group))
         changes = changes.filter { groups.contains($0.key) }
         // Each node reports on the groups that it hosts, and the leader on all, because a group may have no

@@ -1,6 +1,6 @@
+import Backups
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import ReplicaRuntime

@@ -1,5 +1,5 @@
+import Backups
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import ReplicaRuntime

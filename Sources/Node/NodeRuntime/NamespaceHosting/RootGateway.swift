@@ -32,7 +32,7 @@ final class RootGateway {
         switch request {
         case .peer(let command, let node): replica.transport.perform(command, on: node)
         case .submit(let action): root.submit(erased: action)
-        case .relocate(let node): if root.memberList.member(node) != nil { root.locator.relocate(node) }
+        case .relocate(let node): if root.memberList.member(node) != nil { root.relocate(node) }
         case .catchUp(let id):
             root.catchUp { [unowned root] in
                 reply(.caughtUp(id: id, accessVersion: root.accessVersion, failure: $0))

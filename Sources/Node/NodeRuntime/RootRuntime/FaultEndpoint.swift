@@ -18,14 +18,17 @@ final class FaultEndpoint: EnvironmentAccess {
     private let responder: Responder
     private let injector: FaultInjector?
 
-    init(services: RequestServices, faultControl: FaultControl?, injector: FaultInjector?) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        peerChannel = services.peerChannel
+    init(
+        core: ReplicaCore, peerChannel: any PeerChannel, tracer: RequestTracer, responder: Responder,
+        faultControl: FaultControl?, injector: FaultInjector?
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        self.peerChannel = peerChannel
         self.faultControl = faultControl
-        tracer = services.tracer
-        responder = services.responder
+        self.tracer = tracer
+        self.responder = responder
         self.injector = injector
     }
 

@@ -20,12 +20,15 @@ final class NodeInputRouter: EnvironmentAccess {
     /// Identifies the certificate that the channels to peers present.
     private var identity: Int?
 
-    init(services: RequestServices, discovery: DiscoveryHandler, peers: PeerClient) {
-        environment = services.environment
-        doctor = services.doctor
-        gate = services.gate
-        datagrams = services.datagrams
-        serverSecrets = services.shared.serverSecrets
+    init(
+        environment: NodeEnvironment, doctor: Doctor, gate: ConnectionGate, datagrams: DatagramTransport,
+        serverSecrets: TLSCredentials?, discovery: DiscoveryHandler, peers: PeerClient
+    ) {
+        self.environment = environment
+        self.doctor = doctor
+        self.gate = gate
+        self.datagrams = datagrams
+        self.serverSecrets = serverSecrets
         identity = serverSecrets?.identityHash
         self.discovery = discovery
         self.peers = peers

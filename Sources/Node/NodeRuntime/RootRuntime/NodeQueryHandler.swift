@@ -17,23 +17,35 @@ final class NodeQueryHandler: EnvironmentAccess {
     private let permissions: PermissionChecker
     private let calls: NodeScheduler
     private let statusReporter: StatusReporter
-    private let diagnostics: DiagnosticsComponents
+    private let endpoint: DiagnosticsEndpoint
+    private let clusterMetrics: ClusterMetricsEndpoint
     private var hasWarnedOfProbe: Bool = false
     /// Serves the stop check of the named member.
     var checkStop: (String, RequestTraits, RequestHandle) -> Void = { _, _, _ in }
     var describeNamespaces: (NamespaceQuery, RequestTraits, RequestHandle) -> Void = { _, _, _ in }
     var restore: (RestorePlan, RequestHandle) -> Void = { _, _ in }
 
-    init(replica: ReplicaComponents, diagnostics: DiagnosticsComponents) {
-        environment = replica.services.environment
-        core = replica.services.core
-        datagrams = replica.services.datagrams
-        clocks = replica.services.clocks
-        responder = replica.services.responder
-        permissions = replica.services.permissions
-        calls = replica.services.shared.scheduler
-        statusReporter = replica.operations.statusReporter
-        self.diagnostics = diagnostics
+    /// The components that produce the answers.
+    struct Reports {
+        let statusReporter: StatusReporter
+        let endpoint: DiagnosticsEndpoint
+        let clusterMetrics: ClusterMetricsEndpoint
+    }
+
+    init(
+        core: ReplicaCore, datagrams: DatagramTransport, clocks: ClockService, responder: Responder,
+        permissions: PermissionChecker, scheduler: NodeScheduler, reports: Reports
+    ) {
+        endpoint = reports.endpoint
+        clusterMetrics = reports.clusterMetrics
+        environment = core.environment
+        self.core = core
+        self.datagrams = datagrams
+        self.clocks = clocks
+        self.responder = responder
+        self.permissions = permissions
+        calls = scheduler
+        statusReporter = reports.statusReporter
     }
 
     /// Responds to a query, or makes it wait. Returns false if the query is about the replica.
@@ -48,8 +60,8 @@ final class NodeQueryHandler: EnvironmentAccess {
             return false
         // Its peers reject it, so it would report an outage of a healthy cluster.
         case .doctor where core.isRemovedFromCluster: responder.reject(handle, .noLeader, plan.traits)
-        case .doctor: diagnostics.endpoint.serve(plan.traits, on: handle)
-        case .clusterMetrics: diagnostics.metrics.serve(plan.traits, on: handle)
+        case .doctor: endpoint.serve(plan.traits, on: handle)
+        case .clusterMetrics: clusterMetrics.serve(plan.traits, on: handle)
         case .top(let query): serve(query, plan.traits, on: handle)
         case .stopCheck(let name): checkStop(name, plan.traits, handle)
         case .namespaces(let query): describeNamespaces(query, plan.traits, handle)
@@ -60,8 +72,8 @@ final class NodeQueryHandler: EnvironmentAccess {
     }
 
     func requestClosed(_ handle: RequestHandle) {
-        diagnostics.endpoint.requestClosed(handle)
-        diagnostics.metrics.requestClosed(handle)
+        endpoint.requestClosed(handle)
+        clusterMetrics.requestClosed(handle)
     }
 
     private func serve(_ query: TopQuery, _ traits: RequestTraits, on handle: RequestHandle) {

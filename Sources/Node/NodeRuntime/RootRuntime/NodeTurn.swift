@@ -8,8 +8,8 @@ import ReplicaRuntime
 ///
 /// Each call returns quickly when nothing is due.
 final class NodeTurn {
-    private let root: RootComponents
-    private let driver: RootDriver
+    private let node: NodeComponents
+    private let driver: NodeDriver
     private let replica: ReplicaTurn
     private let http: HTTPTransport
     private let calls: NodeScheduler
@@ -21,49 +21,55 @@ final class NodeTurn {
     private let secret: SecretRotator
     private let certificate: CertificateRenewer
 
-    init(_ root: RootComponents, driver: RootDriver) {
-        let services: RequestServices = root.replica.services
-        self.root = root
+    init(_ node: NodeComponents, driver: NodeDriver) {
+        let base: BaseComponents = node.replica.base
+        self.node = node
         self.driver = driver
-        replica = root.replica.turn
-        http = root.process.http
-        calls = root.process.shared.scheduler
-        audit = AuditPublisher(services: services)
-        members = MemberBootstrapper(services: services)
-        events = EventNotifier(services: services)
-        secret = SecretRotator(services: services)
-        certificate = CertificateRenewer(services: services)
-        administrator = AuthBootstrapper(services: services, passwords: root.passwords)
-        access = AccessPublisher(services: services)
+        replica = node.root.replica.turn
+        http = node.process.http
+        calls = node.process.shared.scheduler
+        audit = AuditPublisher(
+            environment: base.environment, auditor: base.auditor, streams: base.streams, gate: base.gate,
+            auditTrail: node.process.main.auditTrail, auditFile: base.shared.auditFile)
+        members = MemberBootstrapper(core: base.core, submitter: base.submitter)
+        events = EventNotifier(
+            environment: base.environment, streams: base.streams, clocks: base.clocks,
+            datagrams: node.process.main.datagrams)
+        secret = SecretRotator(core: base.core, gate: base.gate, submitter: base.submitter)
+        certificate = CertificateRenewer(core: base.core, submitter: base.submitter)
+        administrator = AuthBootstrapper(
+            core: base.core, gate: base.gate, admission: base.admission, submitter: base.submitter,
+            passwords: node.passwords)
+        access = AccessPublisher(core: base.core, submitter: base.submitter, access: base.shared.access)
     }
 
     func run(with sources: [any EventSource], on poller: borrowing Poller) {
         replica.begin()
-        root.diagnostics.endpoint.expireQuery()
-        root.gossip.runTimers()
-        root.auth.auditEndpoint.expireQueries()
-        root.diagnostics.metrics.expireQuery()
+        node.diagnostics.endpoint.expireQuery()
+        node.gossip.runTimers()
+        node.auth.auditEndpoint.expireQueries()
+        node.diagnostics.metrics.expireQuery()
         // By now, gossip has accounted for any pause of this process.
-        root.collector.sample()
-        root.gossip.flushProbes()
-        root.gossip.publishChanges()
+        node.collector.sample()
+        node.gossip.flushProbes()
+        node.gossip.publishChanges()
 
         // The requests.
         http.expire(on: poller)
         audit.recordRejections()
-        root.auth.largeBodies.screen()
+        node.auth.largeBodies.screen()
         for source in sources { source.dispatch(on: poller) }
         calls.runQueued()
 
         // The timers, which may propose entries too.
         replica.runTimers()
-        root.messaging.receiver.advance()
+        node.messaging.receiver.advance()
         members.bootstrapMembers()
-        root.messaging.reporter.advance()
-        root.messaging.lossReporter.advance()
-        root.shutdown.restartIfNeeded()
-        root.auth.logins.requests.poll()
-        root.readmission.advance()
+        node.messaging.reporter.advance()
+        node.messaging.lossReporter.advance()
+        node.shutdown.restartIfNeeded()
+        node.auth.logins.requests.poll()
+        node.readmission.advance()
         secret.advance()
         certificate.advance()
         administrator.advance()
@@ -71,35 +77,35 @@ final class NodeTurn {
 
         // A login is published before its client learns of it.
         replica.replicate { access.publish() }
-        root.peerAuth.update()
-        root.discovery.endSearchIfSettled()
-        root.shutdown.closeIfDrained()
+        node.peerAuth.update()
+        node.discovery.endSearchIfSettled()
+        node.shutdown.closeIfDrained()
         events.wakeReaders()
         replica.deliver()
         for source in sources { source.finishTurn(on: poller) }
 
         // The output, once for each destination.
         for source in sources { source.flush(on: poller) }
-        root.gossip.flush()
+        node.gossip.flush()
         driver.flushPeers()
         http.flush(on: poller)
 
         // From here on, work delays no response of this turn.
-        root.replica.network.injector?.pauseIfRequested()
+        node.replica.network.injector?.pauseIfRequested()
         audit.publish()
-        root.replica.services.rateLimits.settle()
-        root.auth.logins.discovery.review()
+        node.replica.base.rateLimits.settle()
+        node.auth.logins.discovery.review()
         http.clock.endTurn()
         for source in sources { source.endTurn() }
     }
 
     /// When the node needs a turn even without input.
     var deadline: Instant {
-        var due: Instant = min(replica.deadline, root.replica.operations.sampler.nextSample)
-        due = min(due, root.diagnostics.endpoint.deadline, root.gossip.deadline)
-        due = min(due, root.auth.auditEndpoint.deadline, root.diagnostics.metrics.deadline)
-        due = min(due, members.deadline, root.messaging.reporter.deadline)
-        due = min(due, root.messaging.lossReporter.deadline, root.auth.logins.requests.deadline)
+        var due: Instant = min(replica.deadline, node.replica.operations.sampler.nextSample)
+        due = min(due, node.diagnostics.endpoint.deadline, node.gossip.deadline)
+        due = min(due, node.auth.auditEndpoint.deadline, node.diagnostics.metrics.deadline)
+        due = min(due, members.deadline, node.messaging.reporter.deadline)
+        due = min(due, node.messaging.lossReporter.deadline, node.auth.logins.requests.deadline)
         return min(due, administrator.deadline)
     }
 }

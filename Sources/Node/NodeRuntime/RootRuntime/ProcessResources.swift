@@ -5,6 +5,7 @@ import Transport
 /// The sockets, files and thread queues of the process that the replicas of namespaces do not use.
 struct ProcessResources {
     let shared: SharedServices
+    let main: MainLoopServices
     let http: HTTPTransport
     let mailbox: Mailbox<NodeInput>
     let peers: PeerClient
@@ -13,16 +14,4 @@ struct ProcessResources {
     var secretFiles: SecretReloader?
     var etcdSockets: [APISocket] = []
     var consulSockets: [APISocket] = []
-
-    init(
-        shared: SharedServices, http: HTTPTransport, mailbox: Mailbox<NodeInput>,
-        peers: PeerClient, resolver: DNSResolver, ioThreads: IOThreadPool
-    ) {
-        self.shared = shared
-        self.http = http
-        self.mailbox = mailbox
-        self.peers = peers
-        self.resolver = resolver
-        self.ioThreads = ioThreads
-    }
 }

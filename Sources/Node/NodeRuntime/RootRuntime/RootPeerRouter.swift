@@ -12,32 +12,42 @@ final class RootPeerRouter: PeerDelegate {
     private let transport: HTTPTransport
     private let responder: Responder
     private let gate: ConnectionGate
-    private let diagnostics: DiagnosticsComponents
+    private let endpoint: DiagnosticsEndpoint
+    private let clusterMetrics: ClusterMetricsEndpoint
     private let faultEndpoint: FaultEndpoint
     private let auditEndpoint: AuditEndpoint
     private let discovery: DiscoveryHandler
     unowned var next: (any PeerDelegate)?
 
+    /// The components that answer the requests.
+    struct Endpoints {
+        let endpoint: DiagnosticsEndpoint
+        let clusterMetrics: ClusterMetricsEndpoint
+        let faultEndpoint: FaultEndpoint
+        let auditEndpoint: AuditEndpoint
+        let discovery: DiscoveryHandler
+    }
+
     init(
-        services: RequestServices, http: HTTPTransport, diagnostics: DiagnosticsComponents,
-        faultEndpoint: FaultEndpoint, auditEndpoint: AuditEndpoint,
-        discovery: DiscoveryHandler
+        environment: NodeEnvironment, responder: Responder, gate: ConnectionGate, http: HTTPTransport,
+        endpoints: Endpoints
     ) {
-        environment = services.environment
+        endpoint = endpoints.endpoint
+        clusterMetrics = endpoints.clusterMetrics
+        self.environment = environment
         transport = http
-        responder = services.responder
-        gate = services.gate
-        self.diagnostics = diagnostics
-        self.faultEndpoint = faultEndpoint
-        self.auditEndpoint = auditEndpoint
-        self.discovery = discovery
+        self.responder = responder
+        self.gate = gate
+        faultEndpoint = endpoints.faultEndpoint
+        auditEndpoint = endpoints.auditEndpoint
+        discovery = endpoints.discovery
     }
 
     func route(_ request: Request, on handle: RequestHandle) -> Bool {
         switch (request.method, String(decoding: request.path, as: UTF8.self)) {
         case (.post, "/peer/faults"): faultEndpoint.applyPeerOrder(request, on: handle)
-        case (.post, DiagnosticsEndpoint.peerPath): diagnostics.endpoint.respondToPeer(request, on: handle)
-        case (.post, ClusterMetricsEndpoint.peerPath): diagnostics.metrics.respondToPeer(request, on: handle)
+        case (.post, DiagnosticsEndpoint.peerPath): endpoint.respondToPeer(request, on: handle)
+        case (.post, ClusterMetricsEndpoint.peerPath): clusterMetrics.respondToPeer(request, on: handle)
         case (.post, AuditEndpoint.peerPath): auditEndpoint.respondToPeer(request, on: handle)
         case (_, PeerKeyring.path): transport.respond(to: handle, gate.keyring.respond(to: request))
         case (.get, ChannelUpgrade.pingPath): transport.respond(to: handle, Response(status: 204))
@@ -69,7 +79,7 @@ final class RootPeerRouter: PeerDelegate {
     }
 
     func handleReport(_ event: PeerReport) -> Bool {
-        diagnostics.endpoint.handleReport(event) || diagnostics.metrics.handleReport(event)
+        endpoint.handleReport(event) || clusterMetrics.handleReport(event)
             || faultEndpoint.handleReport(event) || auditEndpoint.handleReport(event)
             || next?.handleReport(event) == true
     }

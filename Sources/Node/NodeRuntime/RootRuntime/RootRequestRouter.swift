@@ -14,18 +14,25 @@ final class RootRequestRouter: RequestDelegate {
     private let faultEndpoint: FaultEndpoint
     private let queries: NodeQueryHandler
 
+    /// The handlers of the requests about credentials.
+    struct Auth {
+        let issuer: CredentialIssuer
+        let joinEndpoint: JoinEndpoint
+        let auditEndpoint: AuditEndpoint
+        let largeBodies: LargeBodyScreen
+    }
+
     init(
-        replica: ReplicaComponents, auth: AuthComponents, messaging: MessagingComponents,
-        faultEndpoint: FaultEndpoint, queries: NodeQueryHandler
+        responder: Responder, messageSender: MessageSender, events: EventHandler,
+        faultEndpoint: FaultEndpoint, queries: NodeQueryHandler, auth: Auth
     ) {
-        responder = replica.services.responder
+        self.responder = responder
         issuer = auth.issuer
-        joinEndpoint = JoinEndpoint(
-            services: replica.services, issuer: auth.issuer, writes: replica.hostedReplica.writes)
+        joinEndpoint = auth.joinEndpoint
         auditEndpoint = auth.auditEndpoint
         largeBodies = auth.largeBodies
-        messageSender = messaging.messageSender
-        events = messaging.events
+        self.messageSender = messageSender
+        self.events = events
         self.faultEndpoint = faultEndpoint
         self.queries = queries
     }

@@ -12,10 +12,10 @@ final class RootStateObserver: StateDelegate, EnvironmentAccess {
     /// Called when the catalogue of namespaces may have changed.
     var onCatalogueChanged: () -> Void = {}
 
-    init(services: RequestServices, messaging: MessagingComponents) {
-        environment = services.environment
-        receiver = messaging.receiver
-        reporter = messaging.reporter
+    init(environment: NodeEnvironment, receiver: MessageReceiver, reporter: LinkMessageReporter) {
+        self.environment = environment
+        self.receiver = receiver
+        self.reporter = reporter
     }
 
     func perform(_ effect: ReplicaEffect) {

@@ -1,5 +1,5 @@
+import Backups
 package import NodeSettings
-import NodeStorage
 package import Platform
 package import Primitives
 import Storage

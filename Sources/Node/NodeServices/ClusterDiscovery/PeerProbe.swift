@@ -1,6 +1,6 @@
+import Backups
 import Curl
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 

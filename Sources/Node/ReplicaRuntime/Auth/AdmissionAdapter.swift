@@ -1,9 +1,9 @@
 package import API
 package import Admission
+import Backups
 import Consensus
 import NodeServices
 import NodeSettings
-import NodeStorage
 package import Primitives
 import Replication
 package import Store

@@ -26,23 +26,42 @@ final class Reauthorizer: EnvironmentAccess {
     /// The identity epoch of the last pass, if it left requests waiting whose logins had expired.
     private var expiredWaitersEpoch: UInt64?
 
-    init(services: RequestServices, replica: HostedReplica) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        streams = services.streams
-        waiters = services.waiters
-        auditor = services.auditor
-        responder = services.responder
-        permissions = services.permissions
-        submitter = services.submitter
-        accounts = services.rateLimits
-        admission = services.admission
-        authenticator = services.admission.authenticator
-        longPolls = replica.longPolls
-        watches = replica.watches
-        holds = replica.holds
+    /// The components that decide on access, and record it.
+    struct Rules {
+        let permissions: PermissionChecker
+        let admission: AdmissionControl
+        let rateLimits: RequestAccounts
+        let auditor: AuditRecorder
+    }
+
+    /// The components that keep requests open.
+    struct OpenRequests {
+        let streams: Streams
+        let longPolls: LongPollManager
+        let watches: WatchManager
+        let holds: HoldManager
+    }
+
+    init(
+        core: ReplicaCore, responder: Responder, submitter: CommandSubmitter, rules: Rules,
+        openRequests: OpenRequests
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
+        streams = openRequests.streams
+        waiters = openRequests.longPolls.waiters
+        auditor = rules.auditor
+        self.responder = responder
+        permissions = rules.permissions
+        self.submitter = submitter
+        accounts = rules.rateLimits
+        admission = rules.admission
+        authenticator = rules.admission.authenticator
+        longPolls = openRequests.longPolls
+        watches = openRequests.watches
+        holds = openRequests.holds
     }
 
     var deadline: Instant { authenticator.nextExpiry }

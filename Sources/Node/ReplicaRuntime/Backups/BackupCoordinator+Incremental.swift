@@ -1,7 +1,7 @@
 // Copies the log entries between the full backups.
+import Backups
 import Consensus
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import Replication

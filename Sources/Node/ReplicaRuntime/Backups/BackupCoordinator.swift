@@ -1,7 +1,7 @@
+package import Backups
 import Consensus
 package import Diagnostics
 import NodeSettings
-package import NodeStorage
 import Platform
 package import Primitives
 import Replication
@@ -48,6 +48,7 @@ package final class BackupCoordinator: EnvironmentAccess {
     private var nextMarker: Instant = .zero
     private var wasRemoved: Bool = false
     private let clockSteps: ClockStepRecorder
+    private let restoredLocks: LockDelayProposer?
     private(set) var manifest: ManifestWriter = ManifestWriter()
     private var auditor: BackupAuditor = BackupAuditor()
     /// The entry after which the incremental files must be written again, because some have vanished.
@@ -61,25 +62,27 @@ package final class BackupCoordinator: EnvironmentAccess {
     }
 
     init(
-        services: RequestServices, mailbox: Mailbox<ReplicaInput>, diskQueue: WorkQueue<LogCommand>,
-        backupQueue: WorkQueue<BackupCommand>, writer: UInt64, uploads: WorkerPool,
-        reasonNotCurrent: @escaping () -> String?
+        core: ReplicaCore, submitter: CommandSubmitter, records: ReplicaRecords, writer: UInt64,
+        uploads: WorkerPool, reasonNotCurrent: @escaping () -> String?, queues: ReplicaQueues
     ) {
-        environment = services.environment
-        core = services.core
-        clockSteps = ClockStepRecorder(services: services)
-        self.mailbox = mailbox
-        self.diskQueue = diskQueue
-        self.backupQueue = backupQueue
+        environment = core.environment
+        self.core = core
+        clockSteps = ClockStepRecorder(core: core, submitter: submitter)
+        restoredLocks = LockDelayProposer(core: core, records: records, submitter: submitter)
+        mailbox = queues.mailbox
+        diskQueue = queues.disk
+        backupQueue = queues.backups
         self.uploads = uploads
         self.reasonNotCurrent = reasonNotCurrent
         self.writer = writer
-        firstCheckpoint = environment.configuration.promotedStates.promotedAt.map { $0 + Self.promotionDelay }
-        lag = BackupLagMonitor(services: services, uploads: uploads)
-        branches = BranchProposer(services: services)
-        scheduledFor = (environment.configuration.backups.version, core.keyspace.backupBranch?.id)
-        environment.lacksCheckpoint = firstCheckpoint != nil
-        makeSchedule(from: environment.startedAt)
+        firstCheckpoint = core.environment.configuration.promotedStates.promotedAt.map {
+            $0 + Self.promotionDelay
+        }
+        lag = BackupLagMonitor(core: core, records: records, uploads: uploads)
+        branches = BranchProposer(core: core, submitter: submitter)
+        scheduledFor = (core.environment.configuration.backups.version, core.keyspace.backupBranch?.id)
+        core.environment.lacksCheckpoint = firstCheckpoint != nil
+        makeSchedule(from: core.environment.startedAt)
     }
 
     private func makeSchedule(from start: Instant) {
@@ -117,7 +120,12 @@ package final class BackupCoordinator: EnvironmentAccess {
 
     var deadline: Instant { min(schedule?.next ?? .never, incremental?.next ?? .never) }
 
-    func recordClockSteps() { if wasEverOn { clockSteps.check() } }
+    /// Proposes the entries that must precede the turn's writes.
+    func beginTurn() {
+        restoredLocks?.propose()
+        if wasEverOn { clockSteps.check() }
+    }
+
     func sampleLag() { if wasEverOn { lag.sample() } }
 
     func advance() {

@@ -1,8 +1,8 @@
 // The worker that copies one snapshot to the scheduled backup destination and applies the retention policy.
+import Backups
 import Consensus
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import Replication

@@ -35,12 +35,15 @@ package final class BackupDownloads: EnvironmentAccess {
     /// Backup downloads in progress.
     private var active: [RequestHandle: BackupDownload] = [:]
 
-    init(services: RequestServices, backupQueue: WorkQueue<BackupCommand>, longPolls: LongPollManager) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
+    init(
+        core: ReplicaCore, responder: Responder, backupQueue: WorkQueue<BackupCommand>,
+        longPolls: LongPollManager
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
         self.backupQueue = backupQueue
-        responder = services.responder
+        self.responder = responder
         self.longPolls = longPolls
     }
 

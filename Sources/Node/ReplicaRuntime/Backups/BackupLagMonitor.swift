@@ -1,6 +1,6 @@
+import Backups
 import Consensus
 import NodeSettings
-import NodeStorage
 import Platform
 package import Primitives
 import Replication
@@ -30,13 +30,13 @@ package final class BackupLagMonitor: EnvironmentAccess {
     private var handoverEnd: Instant?
     private var watermark: BackupWatermark?
 
-    init(services: RequestServices, uploads: WorkerPool) {
-        environment = services.environment
-        core = services.core
+    init(core: ReplicaCore, records: ReplicaRecords, uploads: WorkerPool) {
+        environment = core.environment
+        self.core = core
         self.uploads = uploads
-        plan = services.environment.configuration.scheduledBackups
-        isFounder = services.core.raft.lastIndex == .zero || services.core.keyspace.history.isPendingRestore
-        if !isFounder { watermark = services.records.watermark }
+        plan = core.environment.configuration.scheduledBackups
+        isFounder = core.raft.lastIndex == .zero || core.keyspace.history.isPendingRestore
+        if !isFounder { watermark = records.watermark }
         // The age of the default namespace is unknown.
         start(origin: WallTime(milliseconds: 0))
     }

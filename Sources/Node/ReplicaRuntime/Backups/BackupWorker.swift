@@ -1,8 +1,8 @@
 // The worker that reads backups for clients, so that a slow read of an old file blocks nothing else.
 import API
+import Backups
 import Consensus
 import NodeServices
-import NodeStorage
 import Platform
 import Primitives
 import Storage

@@ -32,10 +32,10 @@ final class BranchProposer: EnvironmentAccess {
     /// Whether the root group has branched, and this namespace has yet to follow.
     private(set) var isFollowing: Bool = false
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        submitter = services.submitter
+    init(core: ReplicaCore, submitter: CommandSubmitter) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
     }
 
     var isSettled: Bool { suspect == nil && !isFollowing }

@@ -15,10 +15,10 @@ final class ClockStepRecorder: EnvironmentAccess {
     private var downtime: ClockStep = ClockStep()
     private var hasCheckedDowntime: Bool = false
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        submitter = services.submitter
+    init(core: ReplicaCore, submitter: CommandSubmitter) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
         downtime.index = core.raft.lastIndex.next
         downtime.from = core.keyspace.lastTime
         downtime.to = wall

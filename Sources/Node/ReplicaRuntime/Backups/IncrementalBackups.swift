@@ -1,9 +1,9 @@
 // Incremental backups: the log entries between full backups, copied to the same destination. They allow a
 // restore to any later time.
+import Backups
 import Consensus
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import Storage

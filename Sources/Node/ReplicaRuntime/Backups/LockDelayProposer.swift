@@ -10,13 +10,13 @@ final class LockDelayProposer: EnvironmentAccess {
     private let delay: LockDelay
     private var next: Instant = .zero
 
-    init?(services: RequestServices) {
-        guard services.core.keyspace.memberList.version == 0,
-            let saved = services.records.lockDelay
+    init?(core: ReplicaCore, records: ReplicaRecords, submitter: CommandSubmitter) {
+        guard core.keyspace.memberList.version == 0,
+            let saved = records.lockDelay
         else { return nil }
-        environment = services.environment
-        core = services.core
-        submitter = services.submitter
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
         delay = saved
     }
 

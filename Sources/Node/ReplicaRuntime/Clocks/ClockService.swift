@@ -1,8 +1,8 @@
 package import API
+import Backups
 package import Clocks
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 package import Primitives
 import Replication
@@ -31,16 +31,19 @@ package final class ClockService: EnvironmentAccess {
     /// The requests in flight that carried a hybrid logical clock timestamp.
     private var timestamped: Set<RequestHandle> = []
 
-    init(environment: NodeEnvironment, core: ReplicaCore, shared: SharedServices) {
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, node: any ProcessView, processID: UInt64,
+        pool: WorkerPool
+    ) {
         self.environment = environment
         self.core = core
-        node = shared.node
-        logical = ProcessClocks(name: environment.configuration.name, startCount: shared.processID)
+        self.node = node
+        logical = ProcessClocks(name: environment.configuration.name, startCount: processID)
         files =
             environment.policy.isMovable
             ? nil
             : AlternatingFiles(
-                "clocks", in: environment.configuration.dataDirectory, pool: shared.workers.maintenance,
+                "clocks", in: environment.configuration.dataDirectory, pool: pool,
                 encode: { $0.encode(into: &$1) }, decode: { try ClockMarks(from: &$0) })
         if let marks = files?.durable() { logical.restore(marks, at: wall) }
         // Advance the logical clocks once, because startup counts as the first event.

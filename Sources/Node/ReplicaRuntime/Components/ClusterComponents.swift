@@ -10,21 +10,31 @@ package struct ClusterComponents {
     let peerRouter: PeerRouter
 
     init(
-        services: RequestServices, network: NetworkComponents, replica: HostedReplica,
-        operations: OperationsComponents, locator: any PeerLocator
+        base: BaseComponents, network: NetworkComponents, handlers: RequestHandlers,
+        operations: OperationsComponents
     ) {
         peerConnections = PeerConnections(
-            services: services, injector: network.injector, formatLevels: network.formatLevels)
+            core: base.core, transport: base.transport, injector: network.injector,
+            formatLevels: network.formatLevels)
         membership = MembershipManager(
-            services: services, formatLevels: network.formatLevels, peerConnections: peerConnections,
-            locator: locator)
-        snapshots = SnapshotTransfer(services: services, injector: network.injector)
+            core: base.core, peerChannel: base.peerChannel, responder: base.responder,
+            formatLevels: network.formatLevels, peerConnections: peerConnections)
+        snapshots = SnapshotTransfer(
+            core: base.core, peerChannel: base.peerChannel, queues: base.queues, responder: base.responder,
+            injector: network.injector)
         peerReceiver = PeerReceiver(
-            services: services, network: network, resources: operations.resources,
-            peerConnections: peerConnections, membership: membership)
+            core: base.core, responder: base.responder, peerSender: network.peerSender,
+            observers: PeerReceiver.Observers(
+                metrics: base.metrics, health: base.health, clocks: base.clocks,
+                resources: operations.resources),
+            guards: PeerReceiver.Guards(
+                gate: base.gate, validator: network.validator, injector: network.injector),
+            members: PeerReceiver.Members(
+                formatLevels: network.formatLevels, peerConnections: peerConnections, membership: membership))
         peerRouter = PeerRouter(
-            services: services, validator: network.validator, injector: network.injector,
-            voteCheck: replica.voteCheck, snapshots: snapshots, peerReceiver: peerReceiver)
+            delegates: base.delegates, responder: base.responder, validator: network.validator,
+            injector: network.injector, voteCheck: handlers.voteCheck, snapshots: snapshots,
+            peerReceiver: peerReceiver)
         network.injector?.onRelease = {
             [unowned sender = network.peerSender, unowned peerReceiver] transfer in
             switch transfer {

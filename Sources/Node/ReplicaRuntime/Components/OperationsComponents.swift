@@ -12,40 +12,61 @@ package struct OperationsComponents {
     package let downloads: BackupDownloads
     package let exporter: MetricsExporter
     package let sampler: MetricsSampler
-    let restoredLocks: LockDelayProposer?
 
     init(
-        services: RequestServices, network: NetworkComponents, replica: HostedReplica,
+        base: BaseComponents, network: NetworkComponents, handlers: RequestHandlers,
         owned: ReplicaResources
     ) {
         let memory: SharedMemoryGauge? =
-            services.environment.policy.sharesBudgets ? services.shared.memory : nil
-        diskSpace = DiskSpaceMonitor(services: services, queues: services.queues)
+            base.environment.policy.sharesBudgets ? base.shared.memory : nil
+        diskSpace = DiskSpaceMonitor(
+            core: base.core, metrics: base.metrics,
+            logWorkers: base.shared.workers.logs(for: base.environment), queues: base.queues)
         resources = ResourceLimitEnforcer(
-            services: services, checkpointQueue: services.queues.checkpoints, diskSpace: diskSpace,
-            publish: network.peerSender.publishStatus, measureMemory: { memory?.used() ?? Memory.used() },
-            trimMemory: { [gauge = services.shared.memory] in
-                if let memory { memory.trim() } else if !gauge.isTrimPostponed { Memory.trim() }
-            })
+            core: base.core, doctor: base.doctor, submitter: base.submitter, diskSpace: diskSpace,
+            publish: network.peerSender.publishStatus,
+            consumers: ResourceLimitEnforcer.Consumers(
+                transport: base.transport, node: base.shared.node, buffers: base.buffers,
+                checkpointQueue: base.queues.checkpoints),
+            heap: ResourceLimitEnforcer.Heap(
+                measureMemory: { memory?.used() ?? Memory.used() },
+                trimMemory: { [gauge = base.shared.memory] in
+                    if let memory { memory.trim() } else if !gauge.isTrimPostponed { Memory.trim() }
+                }))
         serviceState = OutOfServiceHandler(
-            services: services, validator: network.validator, reaper: replica.reaper)
-        consistency = ConsistencyChecker(services: services, serviceState: serviceState)
+            core: base.core, doctor: base.doctor, streams: base.streams, responder: base.responder,
+            logWorkers: base.shared.workers.logs(for: base.environment), validator: network.validator,
+            reaper: handlers.reaper)
+        consistency = ConsistencyChecker(
+            core: base.core, queues: base.queues, responder: base.responder, workers: base.shared.workers,
+            serviceState: serviceState)
         statusReporter = StatusReporter(
-            services: services, faultControl: owned.faultControl, formatLevels: network.formatLevels,
-            resources: resources, serviceState: serviceState)
+            core: base.core, metrics: base.metrics, resources: resources, serviceState: serviceState,
+            process: StatusReporter.Process(
+                node: base.shared.node, gate: base.gate, clocks: base.clocks, faultControl: owned.faultControl
+            ),
+            peers: StatusReporter.Peers(
+                health: base.health, quorum: base.quorum, formatLevels: network.formatLevels))
         backups = BackupCoordinator(
-            services: services, mailbox: services.queues.mailbox, diskQueue: services.queues.disk,
-            backupQueue: services.queues.backups, writer: owned.backupWriter,
-            uploads: services.uploads,
-            reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent })
+            core: base.core, submitter: base.submitter, records: base.records, writer: owned.backupWriter,
+            uploads: base.shared.workers.uploads(for: base.environment),
+            reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent }, queues: base.queues)
         diskSpace.backedUpIndex = { [unowned backups] in backups.copiedIndex }
-        restoredLocks = LockDelayProposer(services: services)
         downloads = BackupDownloads(
-            services: services, backupQueue: services.queues.backups, longPolls: replica.longPolls)
-        sampler = MetricsSampler(services: services)
+            core: base.core, responder: base.responder, backupQueue: base.queues.backups,
+            longPolls: handlers.longPolls)
+        sampler = MetricsSampler(
+            core: base.core, metrics: base.metrics, transport: base.transport, admission: base.admission)
         exporter = MetricsExporter(
-            services: services, replica: replica, faultControl: owned.faultControl, resources: resources,
-            consistency: consistency, backups: backups)
+            core: base.core, metrics: base.metrics, resources: resources, consistency: consistency,
+            backups: backups,
+            process: MetricsExporter.Process(
+                node: base.shared.node, transport: base.transport, auditFile: base.shared.auditFile,
+                serverSecrets: base.shared.serverSecrets, faultControl: owned.faultControl,
+                clocks: base.clocks),
+            clients: MetricsExporter.Clients(
+                admission: base.admission, waiters: base.waiters, streamer: handlers.streamer,
+                watches: handlers.watches))
     }
 
 }

@@ -1,60 +1,80 @@
-package import NodeSettings
+import NodeServices
 
 /// Builds the components of one replica, layer by layer.
 ///
 /// A component retains only components of earlier layers. Calls to later layers go through closures that
 /// capture `unowned`, so there are no retain cycles.
 package struct ReplicaComponents {
-    package let services: RequestServices
+    package let base: BaseComponents
     package let network: NetworkComponents
-    package let hostedReplica: HostedReplica
+    package let handlers: RequestHandlers
     package let operations: OperationsComponents
     package let cluster: ClusterComponents
     package let drain: DrainCoordinator
     package let queries: ReplicaQueryHandler
-    package let requestRouter: RequestRouter
-    package let inputRouter: InputRouter
-    package let turn: ReplicaTurn
+    let requestRouter: RequestRouter
+    let inputRouter: InputRouter
+    let turn: ReplicaTurn
 
-    package init(
-        services: RequestServices, network: NetworkComponents, resources: ReplicaResources,
-        locator: any PeerLocator
+    init(
+        core: ReplicaCore, shared: SharedServices, resources: ReplicaResources,
+        requests: InFlightRequests.Storage
     ) {
-        self.services = services
-        self.network = network
-        let replica: HostedReplica = HostedReplica(services: services, network: network)
-        hostedReplica = replica
+        base = BaseComponents(core: core, shared: shared, resources: resources, requests: requests)
+        network = NetworkComponents(base: base, resources: resources)
+        handlers = RequestHandlers(base: base, network: network)
         operations = OperationsComponents(
-            services: services, network: network, replica: replica, owned: resources)
+            base: base, network: network, handlers: handlers, owned: resources)
         cluster = ClusterComponents(
-            services: services, network: network, replica: replica, operations: operations, locator: locator)
-        drain = DrainCoordinator(services: services, hostedReplica: replica, downloads: operations.downloads)
+            base: base, network: network, handlers: handlers, operations: operations)
+        drain = DrainCoordinator(
+            core: base.core, buffers: base.buffers, responder: base.responder, delegates: base.delegates,
+            handlers: handlers, downloads: operations.downloads)
         queries = ReplicaQueryHandler(
-            services: services, operations: operations, longPolls: replica.longPolls)
+            core: base.core, delegates: base.delegates, queues: base.queues, responder: base.responder,
+            longPolls: handlers.longPolls,
+            reports: ReplicaQueryHandler.Reports(
+                trail: base.trail, quorum: base.quorum, consistency: operations.consistency,
+                statusReporter: operations.statusReporter, downloads: operations.downloads,
+                exporter: operations.exporter, sampler: operations.sampler))
         let dispatcher: PlanDispatcher = PlanDispatcher(
-            services: services, replica: replica, queries: queries)
+            core: base.core, clocks: base.clocks, responder: base.responder, delegates: base.delegates,
+            reads: handlers.reads, imports: handlers.imports, writes: handlers.writes,
+            inboxes: handlers.inboxes, messages: handlers.messages, leadership: handlers.leadership,
+            transitions: handlers.transitions, queries: queries)
         requestRouter = RequestRouter(
-            services: services, gate: services.gate, peers: cluster.peerRouter.route(_:on:),
-            dispatch: dispatcher.dispatch)
+            core: base.core, tracer: base.tracer, responder: base.responder,
+            peers: cluster.peerRouter.route(_:on:), dispatch: dispatcher.dispatch,
+            guards: RequestRouter.Guards(
+                gate: base.gate, admission: base.admission, rateLimits: base.rateLimits,
+                refusals: base.refusals))
         let resumer: RequestResumer = RequestResumer(
-            services: services, replica: replica, downloads: operations.downloads, queries: queries)
+            delegates: base.delegates, responder: base.responder, reads: handlers.reads,
+            coordination: handlers.coordination, leadership: handlers.leadership, inboxes: handlers.inboxes,
+            messages: handlers.messages, downloads: operations.downloads, queries: queries,
+            replies: handlers.replies)
         inputRouter = InputRouter(
-            services: services, replica: replica, operations: operations, snapshots: cluster.snapshots,
-            peerRouter: cluster.peerRouter, queries: queries)
+            core: base.core, queues: base.queues, peerRouter: cluster.peerRouter,
+            observers: InputRouter.Observers(
+                metrics: base.metrics, doctor: base.doctor, explainer: base.explainer),
+            files: InputRouter.Files(
+                resources: operations.resources, diskSpace: operations.diskSpace, backups: operations.backups,
+                downloads: operations.downloads, snapshots: cluster.snapshots),
+            clients: InputRouter.Clients(
+                admission: base.admission, waiters: base.waiters, serviceChecks: handlers.serviceChecks,
+                queries: queries))
         let effectRouter: EffectRouter = EffectRouter(
-            services: services, operations: operations, peerSender: network.peerSender,
-            snapshots: cluster.snapshots, hostedReplica: hostedReplica, resumer: resumer)
+            core: base.core, queues: base.queues, resources: operations.resources, handlers: handlers,
+            resumer: resumer,
+            observers: EffectRouter.Observers(
+                metrics: base.metrics, tracer: base.tracer, explainer: base.explainer),
+            peers: EffectRouter.Peers(
+                peerChannel: base.peerChannel, peerSender: network.peerSender, snapshots: cluster.snapshots,
+                consistency: operations.consistency))
 
-        replica.longPolls.onDue = { [unowned resumer] in resumer.resume($0, isOver: $1) }
+        handlers.longPolls.onDue = { [unowned effectRouter] in effectRouter.resumer.resume($0, isOver: $1) }
         turn = ReplicaTurn(
-            services: services, network: network, replica: replica, operations: operations, cluster: cluster,
+            base: base, network: network, handlers: handlers, operations: operations, cluster: cluster,
             drain: drain, effects: effectRouter)
-    }
-
-    /// Initializes the components from the restored state, before the first turn.
-    package func prepare() throws(StartError) {
-        precondition(services.admissionHost.authority != nil, "the replica can't check passwords")
-        services.permissions.assessAuthState()
-        try operations.serviceState.restore(from: services.records)
     }
 }

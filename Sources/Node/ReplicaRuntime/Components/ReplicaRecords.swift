@@ -1,5 +1,5 @@
+import Backups
 package import NodeSettings
-import NodeStorage
 import Replication
 import Storage
 import Store

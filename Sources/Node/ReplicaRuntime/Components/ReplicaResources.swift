@@ -15,6 +15,8 @@ package struct ReplicaResources {
     let records: ReplicaRecords?
     /// The faults to inject into the replica's messages.
     package var faultControl: FaultControl?
+    /// The delivery records, if the replica shares them with the links.
+    package var outbox: Outbox?
 
     /// Without `backupWriter`, this may wait for the disk, which a running event loop must not do.
     package init(

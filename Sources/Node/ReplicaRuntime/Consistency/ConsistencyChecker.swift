@@ -37,15 +37,18 @@ package final class ConsistencyChecker: EnvironmentAccess {
     /// Whether the current mismatch has already been logged.
     private var hasLoggedMismatch = false
 
-    init(services: RequestServices, serviceState: OutOfServiceHandler) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        mailbox = services.queues.mailbox
-        responder = services.responder
+    init(
+        core: ReplicaCore, queues: ReplicaQueues, responder: Responder, workers: NodeWorkers,
+        serviceState: OutOfServiceHandler
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        mailbox = queues.mailbox
+        self.responder = responder
         self.serviceState = serviceState
-        pool = services.shared.workers.maintenance
-        pacer = services.shared.workers.bulkPacer
+        pool = workers.maintenance
+        pacer = workers.bulkPacer
     }
 
     func perform(_ effect: ConsistencyEffect) {

@@ -56,16 +56,19 @@ package final class OutOfServiceHandler: EnvironmentAccess {
     private var hasLoggedMarkerFailure = false
     private var markerRetry = Instant.never
 
-    init(services: RequestServices, validator: PeerValidator, reaper: StaleClientReaper) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        doctor = services.doctor
-        streams = services.streams
-        responder = services.responder
+    init(
+        core: ReplicaCore, doctor: Doctor, streams: Streams, responder: Responder, logWorkers: WorkerPool,
+        validator: PeerValidator, reaper: StaleClientReaper
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
+        self.doctor = doctor
+        self.streams = streams
+        self.responder = responder
         self.validator = validator
-        pool = services.logWorkers
+        pool = logWorkers
         self.reaper = reaper
     }
 

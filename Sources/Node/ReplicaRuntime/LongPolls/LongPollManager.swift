@@ -10,7 +10,7 @@ package final class LongPollManager: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let waiters: Waiters
+    let waiters: Waiters
     private let outbox: Outbox
     private let tracer: RequestTracer
     private let responder: Responder
@@ -25,16 +25,19 @@ package final class LongPollManager: EnvironmentAccess {
     /// Called when a client that may retry leaves a request that waits in the replicated state.
     var onLeft: (RequestID) -> Void = { _ in }
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        waiters = services.waiters
-        outbox = services.outbox
-        tracer = services.tracer
-        responder = services.responder
-        submitter = services.submitter
-        rateLimits = services.rateLimits
+    init(
+        core: ReplicaCore, waiters: Waiters, outbox: Outbox, tracer: RequestTracer, responder: Responder,
+        submitter: CommandSubmitter, rateLimits: RequestAccounts
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        self.waiters = waiters
+        self.outbox = outbox
+        self.tracer = tracer
+        self.responder = responder
+        self.submitter = submitter
+        self.rateLimits = rateLimits
     }
 
     var deadline: Instant { waiters.deadline }

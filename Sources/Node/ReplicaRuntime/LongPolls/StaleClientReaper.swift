@@ -18,15 +18,15 @@ final class StaleClientReaper: EnvironmentAccess {
     private let holds: HoldManager
 
     init(
-        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager,
-        watches: WatchManager, holds: HoldManager
+        core: ReplicaCore, streams: Streams, responder: Responder, staleness: StalenessPolicy,
+        longPolls: LongPollManager, watches: WatchManager, holds: HoldManager
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        streams = services.streams
-        waiters = services.waiters
-        responder = services.responder
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        self.streams = streams
+        waiters = longPolls.waiters
+        self.responder = responder
         self.staleness = staleness
         self.longPolls = longPolls
         self.watches = watches

@@ -9,20 +9,23 @@ import Watches
 package final class StreamManager: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let transport: any ClientTransport
-    private let streams: Streams
+    let streams: Streams
     private let buffers: ResponseBuffers
     private let responder: Responder
     private let rateLimits: RequestAccounts
     let lockStates = LockStateCache()
     let topicChunks: TopicChunkCache = TopicChunkCache()
 
-    init(services: RequestServices) {
-        environment = services.environment
-        transport = services.transport
-        streams = services.streams
-        buffers = services.buffers
-        responder = services.responder
-        rateLimits = services.rateLimits
+    init(
+        environment: NodeEnvironment, streams: Streams, buffers: ResponseBuffers, responder: Responder,
+        rateLimits: RequestAccounts
+    ) {
+        self.environment = environment
+        transport = responder.transport
+        self.streams = streams
+        self.buffers = buffers
+        self.responder = responder
+        self.rateLimits = rateLimits
     }
 
     var deadline: Instant { streams.deadline }

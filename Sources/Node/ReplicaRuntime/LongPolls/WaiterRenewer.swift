@@ -34,13 +34,13 @@ final class WaiterRenewer: EnvironmentAccess {
     /// When the last renewal that is known to be applied was submitted. Later entries did not exist then.
     private(set) var confirmedAt: Instant = .zero
 
-    init(services: RequestServices, longPolls: LongPollManager) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        waiters = services.waiters
-        responder = services.responder
-        submitter = services.submitter
+    init(core: ReplicaCore, responder: Responder, submitter: CommandSubmitter, longPolls: LongPollManager) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        waiters = longPolls.waiters
+        self.responder = responder
+        self.submitter = submitter
         self.longPolls = longPolls
     }
 

@@ -21,17 +21,20 @@ package final class WatchManager: EnvironmentAccess {
     package private(set) var table: WatchTable
     private var effects: [WatchEffect] = []
 
-    init(services: RequestServices, staleness: StalenessPolicy, streamer: StreamManager) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        buffers = services.buffers
-        responder = services.responder
-        permissions = services.permissions
+    init(
+        core: ReplicaCore, buffers: ResponseBuffers, responder: Responder, permissions: PermissionChecker,
+        staleness: StalenessPolicy, streamer: StreamManager
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        self.buffers = buffers
+        self.responder = responder
+        self.permissions = permissions
         self.staleness = staleness
         self.streamer = streamer
-        let shard: Int? = environment.configuration.namespace.flatMap { Namespace.split($0).shard }
-        table = WatchTable(isShard: shard != nil, at: environment.startedAt)
+        let shard: Int? = core.environment.configuration.namespace.flatMap { Namespace.split($0).shard }
+        table = WatchTable(isShard: shard != nil, at: core.environment.startedAt)
     }
 
     var deadline: Instant {

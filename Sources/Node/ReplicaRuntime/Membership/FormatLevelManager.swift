@@ -80,14 +80,15 @@ package final class FormatLevelManager: EnvironmentAccess {
     /// In a namespace, returns the level of the root group.
     package var rootLevel: (() -> FormatLevel)?
 
-    init(services: RequestServices, persistedLevel: FormatLevel) {
-        environment = services.environment
-        core = services.core
-        submitter = services.submitter
-        pool = services.shared.workers.maintenance
+    init(core: ReplicaCore, submitter: CommandSubmitter, workers: NodeWorkers, persistedLevel: FormatLevel) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
+        pool = workers.maintenance
         self.persistedLevel = persistedLevel
         levels = MemberLevels(
-            own: environment.configuration.maxFormatLevel, peers: environment.memberList.peers.count)
+            own: core.environment.configuration.maxFormatLevel, peers: core.environment.memberList.peers.count
+        )
     }
 
     func recordPeer(level: FormatLevel?, version: String?, at index: Int) {

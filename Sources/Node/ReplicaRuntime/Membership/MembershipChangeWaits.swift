@@ -15,25 +15,24 @@ extension DeferredResponses {
         _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle
     ) -> Bool {
         guard let request = MembershipRequest(plan, outcome) else { return false }
-        let context: ResponseContext = services.explainer.writeContext(plan, id)
+        let context: ResponseContext = explainer.writeContext(plan, id)
         add(handle, timeout: request.wait) { [unowned self] isOverdue in
-            let core: ReplicaCore = services.core
             let progress: MembershipProgress = MembershipProgress(
                 list: core.keyspace.memberList, committed: core.node.replica.configuration,
                 latest: core.raft.configuration, removedSelf: core.isRemoved ? memberList.localID : nil,
-                unreachable: services.quorum.unreachableMembers)
+                unreachable: quorum.health.unreachable)
             var status = progress.status(of: request.targets, version: request.listVersion)
             if case .pending(let members, let reason) = status {
                 let addsVoter: Bool = request.targets.contains { $0.role == .voter }
                 let isBlocked: Bool = addsVoter && !request.waitsForAbsentVoters && progress.awaitsAbsentVoter
                 guard isBlocked || isOverdue || core.isRemoved else { return false }
-                if let quorumFailure = services.quorum.failureReason {
+                if let quorumFailure = quorum.failureReason {
                     status = .pending(waitingFor: members, reason: "\(reason); \(quorumFailure)")
                 }
             }
-            let response: HTTP.Response = services.responder.api.render(
+            let response: HTTP.Response = responder.api.render(
                 write: plan.reporting(status), outcome: outcome, context: context)
-            services.responder.send(handle, response)
+            responder.send(handle, response)
             return true
         }
         return true

@@ -12,7 +12,8 @@ final class MembershipManager: EnvironmentAccess {
     private let responder: Responder
     private let formatLevels: FormatLevelManager
     private let peerConnections: PeerConnections
-    private let locator: any PeerLocator
+    /// Set before the first turn.
+    unowned var locator: (any PeerLocator)!
     /// The number of membership changes that the per-peer state reflects.
     private var appliedChanges: UInt64 = 0
     /// Removed members that have not been notified yet.
@@ -21,16 +22,15 @@ final class MembershipManager: EnvironmentAccess {
     private var notified: [NodeID: MemberList.Member] = [:]
 
     init(
-        services: RequestServices, formatLevels: FormatLevelManager, peerConnections: PeerConnections,
-        locator: any PeerLocator
+        core: ReplicaCore, peerChannel: any PeerChannel, responder: Responder,
+        formatLevels: FormatLevelManager, peerConnections: PeerConnections
     ) {
-        environment = services.environment
-        core = services.core
-        peerChannel = services.peerChannel
-        responder = services.responder
+        environment = core.environment
+        self.core = core
+        self.peerChannel = peerChannel
+        self.responder = responder
         self.formatLevels = formatLevels
         self.peerConnections = peerConnections
-        self.locator = locator
     }
 
     func followChanges() {

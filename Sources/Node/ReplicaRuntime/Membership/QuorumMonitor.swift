@@ -3,25 +3,20 @@ import Consensus
 import Messaging
 import NodeServices
 import NodeSettings
-package import Primitives
+import Primitives
 import Replication
 package import Store
 
-/// Works out which members are unreachable, and explains the errors that a missing quorum causes.
+/// Explains the errors that a missing quorum causes, and keeps changes of the members from causing one.
 package final class QuorumMonitor: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let node: any ProcessView
-    private let lagTracker: ReplicaLagTracker
+    package let health: MemberHealth
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, node: any ProcessView,
-        lagTracker: ReplicaLagTracker
-    ) {
-        self.environment = environment
+    init(core: ReplicaCore, health: MemberHealth) {
+        environment = core.environment
         self.core = core
-        self.node = node
-        self.lagTracker = lagTracker
+        self.health = health
     }
 
     /// Returns an error detail that is more specific than the default text for `code`, or nil if this node
@@ -53,43 +48,12 @@ package final class QuorumMonitor: EnvironmentAccess {
         }
         var check = QuorumCheck(
             configuration: core.raft.configuration, localID: memberList.localID,
-            unreachable: unreachableMembers)
+            unreachable: health.unreachable)
         // While there is no leader, a peer reports itself as lagging only if it abstains from voting, so
         // count those peers as abstaining.
-        if leader == nil { check.abstaining = lagTracker.reportedByPeers.subtracting([memberList.localID]) }
+        if leader == nil { check.abstaining = health.reportedByPeers.subtracting([memberList.localID]) }
         if core.missingVote != nil { check.abstaining.insert(memberList.localID) }
         return check.failure { name(of: $0) }
-    }
-
-    /// The members that do not respond to this node, over TCP or by gossip.
-    package var unreachableMembers: Set<NodeID> {
-        let gossip = node.gossip.membership.view(at: now).members
-        let alive = Set(gossip.filter { $0.state == .alive && $0.incarnation.process != 0 }.map(\.id))
-        // A follower sends only to its leader, so the state of its other links is out of date.
-        let contactsAll = core.raft.role != .follower
-        let leader = core.raft.leader
-        let lastCurrent = core.currentAsOf ?? environment.startedAt
-        var unreachable: Set<NodeID> = []
-        for link in core.node.links {
-            let silence = now - max(link.lastContact ?? .zero, lastCurrent)
-            let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
-            // A follower trusts only the state of its link to the leader. Without a leader it trusts all
-            // links, because each election attempt tests them.
-            let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
-            let host = memberList.member(link.id)?.node ?? link.id
-            if !wasHeardRecently(link.id), isDown || !alive.contains(host) { unreachable.insert(link.id) }
-        }
-        return unreachable
-    }
-
-    /// The members that make no progress: they are unreachable, or their disks hang.
-    package var failedMembers: Set<NodeID> { unreachableMembers.union(lagTracker.stalledNodes) }
-
-    private func wasHeardRecently(_ peer: NodeID) -> Bool {
-        guard let index = core.node.linkIndex(peer), !core.node.links[index].isFailing,
-            let lastHeard = core.node.links[index].lastContact
-        else { return false }
-        return now - lastHeard <= configuration.electionTimeout * 2
     }
 
     /// If the operation may place replicas, adds the members that it should avoid. The state machine can't
@@ -101,23 +65,13 @@ package final class QuorumMonitor: EnvironmentAccess {
         else { return }
         switch action {
         case var action as PutNamespace:
-            action.unreachable = lagTracker.slowNodes.degraded.union(doubtfulMembers).sorted()
+            action.unreachable = health.slowNodes.degraded.union(health.doubtful).sorted()
             operation = Store.Operation.act(action).requiring(operation.settingCondition)
         case var action as ChangeMembers where !core.keyspace.namespaces(limit: 1).isEmpty:
-            action.unreachable = doubtfulMembers
+            action.unreachable = health.doubtful
             operation = .act(action)
         default: break
         }
-    }
-
-    /// The members that gossip suspects, to which the last request failed, or whose disks have stalled.
-    package var doubtfulMembers: [NodeID] {
-        let live = Set(node.gossip.membership.view(at: now).members.filter { $0.state == .alive }.map(\.id))
-        let failing = Set(core.node.links.filter(\.isFailing).map(\.id))
-        let silent: [NodeID] = memberList.peers.map(\.id).filter {
-            !live.contains($0) || failing.contains($0)
-        }
-        return lagTracker.stalledNodes.union(silent).sorted()
     }
 
     /// Returns the members after a membership change. Nil for other operations, and for an invalid change,
@@ -138,8 +92,7 @@ package final class QuorumMonitor: EnvironmentAccess {
         let voters = list.active.filter { $0.role == .voter }
         // Count only current voters as missing. A new member becomes a voter only after it has caught up, so
         // it cannot cost the quorum.
-        let failing = core.node.links.filter(\.isFailing).map(\.id)
-        let living = Set(node.gossip.membership.liveMembers + [memberList.localID]).subtracting(failing)
+        let living: Set<NodeID> = health.present
         let missing = voters.filter { present.contains($0.id) && !living.contains($0.id) }
         guard Set(voters.map(\.id)) != Set(present), missing.count > (voters.count - 1) / 2 else {
             return nil

@@ -30,13 +30,23 @@ final class InboxHandler: EnvironmentAccess {
     private let reader: InboxReader
     let renewer: ParticipantRenewer
 
-    init(services: RequestServices, longPolls: LongPollManager, streamer: StreamManager) {
-        (environment, core, transport) = (services.environment, services.core, services.transport)
-        (waiters, streams, delegates) = (services.waiters, services.streams, services.delegates)
-        (quorum, responder) = (services.quorum, services.responder)
-        (self.longPolls, self.streamer) = (longPolls, streamer)
-        reader = InboxReader(services: services)
-        renewer = ParticipantRenewer(services: services)
+    init(
+        core: ReplicaCore, delegates: ReplicaDelegates, quorum: QuorumMonitor, responder: Responder,
+        longPolls: LongPollManager, streamer: StreamManager, reader: InboxReader
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        waiters = longPolls.waiters
+        streams = streamer.streams
+        self.delegates = delegates
+        self.quorum = quorum
+        self.responder = responder
+        self.longPolls = longPolls
+        self.streamer = streamer
+        self.reader = reader
+        renewer = ParticipantRenewer(
+            core: core, submitter: reader.submitter, waiters: longPolls.waiters, streams: streamer.streams)
     }
 
     /// Returns false for a request that does not concern an inbox.

@@ -69,18 +69,26 @@ final class InboxReader: EnvironmentAccess {
     let environment: NodeEnvironment
     let core: ReplicaCore
     private let delegates: ReplicaDelegates
-    private let submitter: CommandSubmitter
+    let submitter: CommandSubmitter
     private let clocks: ClockService
     private let tracer: RequestTracer
-    private let quorum: QuorumMonitor
+    private let health: MemberHealth
     private let responder: Responder
     /// How often this node has shown the messages that were not consumed, by a hash of inbox and ID.
     private var attempts: [UInt64: Int] = [:]
 
-    init(services: RequestServices) {
-        (environment, core, delegates) = (services.environment, services.core, services.delegates)
-        (submitter, clocks, tracer) = (services.submitter, services.clocks, services.tracer)
-        (quorum, responder) = (services.quorum, services.responder)
+    init(
+        core: ReplicaCore, delegates: ReplicaDelegates, submitter: CommandSubmitter, clocks: ClockService,
+        tracer: RequestTracer, health: MemberHealth, responder: Responder
+    ) {
+        environment = core.environment
+        self.core = core
+        self.delegates = delegates
+        self.submitter = submitter
+        self.clocks = clocks
+        self.tracer = tracer
+        self.health = health
+        self.responder = responder
     }
 
     func recipient(_ name: String) -> MessageRecipient { responder.api.recipient(name) }
@@ -96,7 +104,7 @@ final class InboxReader: EnvironmentAccess {
     func location(of name: String) -> ParticipantLocation {
         guard core.keyspace.exists(recipient(name)) else { return .unknown }
         guard let home = otherHolder(of: name), let member = memberList.member(named: home),
-            !quorum.unreachableMembers.contains(member.id)
+            !health.unreachable.contains(member.id)
         else { return .local }
         return .remote(node: member.name, url: member.clientURL)
     }

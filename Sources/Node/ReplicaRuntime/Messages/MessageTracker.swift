@@ -17,10 +17,19 @@ final class MessageTracker: EnvironmentAccess {
     private let permissions: PermissionChecker
     private let longPolls: LongPollManager
 
-    init(services: RequestServices, longPolls: LongPollManager) {
-        (environment, core, waiters) = (services.environment, services.core, services.waiters)
-        (outbox, clocks, tracer) = (services.outbox, services.clocks, services.tracer)
-        (responder, permissions, self.longPolls) = (services.responder, services.permissions, longPolls)
+    init(
+        core: ReplicaCore, outbox: Outbox, clocks: ClockService, tracer: RequestTracer, responder: Responder,
+        permissions: PermissionChecker, longPolls: LongPollManager
+    ) {
+        environment = core.environment
+        self.core = core
+        waiters = longPolls.waiters
+        self.outbox = outbox
+        self.clocks = clocks
+        self.tracer = tracer
+        self.responder = responder
+        self.permissions = permissions
+        self.longPolls = longPolls
     }
 
     func wakeSenders() {

@@ -16,9 +16,12 @@ final class ParticipantRenewer: EnvironmentAccess {
     private var renewals: [RowKey: (last: Instant, next: Instant)] = [:]
     private(set) var deadline: Instant = .never
 
-    init(services: RequestServices) {
-        (environment, core, submitter) = (services.environment, services.core, services.submitter)
-        (waiters, streams) = (services.waiters, services.streams)
+    init(core: ReplicaCore, submitter: CommandSubmitter, waiters: Waiters, streams: Streams) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
+        self.waiters = waiters
+        self.streams = streams
     }
 
     func noteReader(of name: String) {

@@ -28,24 +28,42 @@ package final class MetricsExporter: EnvironmentAccess {
     private let backups: BackupCoordinator
     package var namespaceCounts: () -> NamespaceMetrics.Counts = { .init() }
 
+    /// The sources of the node's figures.
+    struct Process {
+        let node: any ProcessView
+        let transport: any ClientTransport
+        let auditFile: AuditFile?
+        let serverSecrets: TLSCredentials?
+        let faultControl: FaultControl?
+        let clocks: ClockService
+    }
+
+    /// The sources of the figures about requests.
+    struct Clients {
+        let admission: AdmissionControl
+        let waiters: Waiters
+        let streamer: StreamManager
+        let watches: WatchManager
+    }
+
     init(
-        services: RequestServices, replica: HostedReplica, faultControl: FaultControl?,
-        resources: ResourceLimitEnforcer, consistency: ConsistencyChecker, backups: BackupCoordinator
+        core: ReplicaCore, metrics: NodeMetrics, resources: ResourceLimitEnforcer,
+        consistency: ConsistencyChecker, backups: BackupCoordinator, process: Process, clients: Clients
     ) {
-        environment = services.environment
-        core = services.core
-        metrics = services.metrics
-        admission = services.admission
-        streams = services.streams
-        waiters = services.waiters
-        node = services.shared.node
-        transport = services.transport
-        auditFile = services.shared.auditFile
-        self.faultControl = faultControl
-        serverSecrets = services.shared.serverSecrets
-        clocks = services.clocks
-        streamer = replica.streamer
-        watches = replica.watches
+        environment = core.environment
+        self.core = core
+        self.metrics = metrics
+        admission = clients.admission
+        streams = clients.streamer.streams
+        waiters = clients.waiters
+        node = process.node
+        transport = process.transport
+        auditFile = process.auditFile
+        faultControl = process.faultControl
+        serverSecrets = process.serverSecrets
+        clocks = process.clocks
+        streamer = clients.streamer
+        watches = clients.watches
         self.resources = resources
         self.consistency = consistency
         self.backups = backups

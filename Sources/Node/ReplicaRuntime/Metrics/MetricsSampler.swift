@@ -28,12 +28,13 @@ package final class MetricsSampler: EnvironmentAccess {
     package private(set) var history = MetricsHistory()
     package var namespaceCounts: () -> NamespaceMetrics.Counts = { .init() }
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        metrics = services.metrics
-        transport = services.transport
-        calls = services.admission.scheduler.node
+    init(core: ReplicaCore, metrics: NodeMetrics, transport: any ClientTransport, admission: AdmissionControl)
+    {
+        environment = core.environment
+        self.core = core
+        self.metrics = metrics
+        self.transport = transport
+        calls = admission.scheduler.node
     }
 
     func sampleIfDue() { if nextSample <= now { sample() } }

@@ -1,5 +1,6 @@
 import API
 import Admission
+import Backups
 import Consensus
 package import ConsulAPI
 import Diagnostics
@@ -7,7 +8,6 @@ import HTTP
 import Messaging
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 package import Primitives
 import Replication

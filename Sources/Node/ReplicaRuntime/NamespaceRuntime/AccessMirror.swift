@@ -32,11 +32,17 @@ final class AccessMirror: EnvironmentAccess, AccessAuthority {
     /// They are handled in this replica's own turn.
     private var replies: [RootReply] = []
 
-    init(services: RequestServices, root: RootLink, namespace: String) {
-        (environment, core, submitter) = (services.environment, services.core, services.submitter)
-        (self.root, self.namespace) = (root, namespace)
-        shared = services.shared.access
-        passwords = services.shared.passwords
+    init(
+        core: ReplicaCore, submitter: CommandSubmitter, access: SharedAccess, passwords: VerifiedPasswords,
+        root: RootLink, namespace: String
+    ) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
+        self.root = root
+        self.namespace = namespace
+        shared = access
+        self.passwords = passwords
     }
 
     /// Drops the waiting work, which refers to the replica's other components.

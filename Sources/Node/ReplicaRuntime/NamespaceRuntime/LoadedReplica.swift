@@ -1,6 +1,6 @@
+package import Backups
 import Consensus
 package import NodeSettings
-package import NodeStorage
 import Platform
 package import Primitives
 import Replication

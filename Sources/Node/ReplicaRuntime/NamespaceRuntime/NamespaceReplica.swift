@@ -1,10 +1,10 @@
 import Admission
+package import Backups
 import Consensus
 package import HTTP
 package import NodeServices
 package import NodeSettings
-package import NodeStorage
-package import Platform
+import Platform
 package import Primitives
 import Replication
 import Storage
@@ -12,7 +12,7 @@ package import Store
 package import Transport
 import WAL
 
-/// One replica of a namespace. It takes its turns within those of its event loop.
+/// Hosts one replica of a namespace: keeps it in step with the root group, and lets it sleep between turns.
 package final class NamespaceReplica: EnvironmentAccess {
     /// The longest time between turns. Some components do periodic work without a deadline.
     private static let maxSleep = Instant.TimeAmount.milliseconds(500)
@@ -21,18 +21,14 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     package let environment: NodeEnvironment
     package let directory: ReplicaDirectory
-    package let handle: ReplicaHandle
+    package let hosted: HostedReplica
     package let core: ReplicaCore
-    package let mailbox: Mailbox<ReplicaInput>
     private let components: ReplicaComponents
     private let mirror: AccessMirror
     private let root: RootLink
     private let clock: LoopClock
     private let locator: ReplicaLocator
     private let placement: PlacementFollower
-    private let workers: ReplicaWorkers
-    /// Holds the lock on the directory.
-    private let lock: DataDirectory<PosixDisk>
     private var isClosed: Bool = false
     private var isInTurn = false
     private var nextTurn = Instant.zero
@@ -57,11 +53,11 @@ package final class NamespaceReplica: EnvironmentAccess {
         root: RootLink,
         requests: InFlightRequests.Storage, report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws {
-        guard var restored = loaded.restored.take() else { preconditionFailure("a replica starts only once") }
+        guard let restored = loaded.restored.take() else { preconditionFailure("a replica starts only once") }
         let directory: ReplicaDirectory = loaded.directory
-        let replica = restored.takeReplica()
         let members = MemberList(
-            cluster: loaded.cluster, localID: directory.replica, members: Self.members(of: namespace, replica)
+            cluster: loaded.cluster, localID: directory.replica,
+            members: Self.members(of: namespace, restored.replica)
         )
         let environment = NodeEnvironment(
             configuration: loaded.configuration, memberList: members,
@@ -70,49 +66,43 @@ package final class NamespaceReplica: EnvironmentAccess {
         environment.account.divisor = divisor
         environment.isJoining = namespace.isJoining(directory.replica)
         for note in restored.notes { environment.report(.warning(note)) }
-        let eligibility = VoteEligibility(
-            localID: members.localID, peers: members.peers.map(\.id), voterState: restored.voterState,
-            newDisk: restored.newDisk, at: environment.now)
-        let queues = try ReplicaQueues()
-        let locator = ReplicaLocator(
-            environment: environment, namespace: namespace, root: root, shared: shared)
-        let core = ReplicaCore(
-            environment: environment, replica: consume replica, eligibility: eligibility, seed: loaded.seed)
-        if namespace.isReady { core.assumeBootstrapped() }
-
+        let locator: ReplicaLocator = ReplicaLocator(
+            environment: environment, namespace: namespace, root: root, keyring: shared.gate.keyring,
+            process: shared.node, clock: shared.clock)
         let resources: ReplicaResources = ReplicaResources(
-            queues: queues, peerChannel: locator, directory: restored.directory,
+            queues: try ReplicaQueues(), peerChannel: locator, directory: restored.directory,
             backupWriter: loaded.backupWriter, records: loaded.records)
-        let services: RequestServices = RequestServices(
-            core: core, shared: shared, resources: resources, requests: requests)
-        let network: NetworkComponents = NetworkComponents(services: services, resources: resources)
-        network.formatLevels.rootLevel = { root.snapshot.level }
-        let components: ReplicaComponents = ReplicaComponents(
-            services: services, network: network, resources: resources, locator: locator)
-        let mirror = AccessMirror(services: services, root: root, namespace: namespace.baseName)
-        let placement = PlacementFollower(
-            services: services, root: root, namespace: namespace)
-        services.admissionHost.authority = mirror
-        services.clocks.countersFrom = namespace.restored.countersFrom
-        components.operations.backups.lag.setGroup(
-            createdAt: namespace.createdAt, isReady: namespace.isReady)
-        try components.prepare()
+        hosted = HostedReplica(
+            restored, seed: loaded.seed, environment: environment, shared: shared, resources: resources,
+            inFlight: requests)
+        self.environment = environment
+        self.directory = directory
+        self.root = root
+        self.locator = locator
+        core = hosted.core
+        components = hosted.components
+        clock = shared.clock
+        let base: BaseComponents = components.base
+        mirror = AccessMirror(
+            core: base.core, submitter: base.submitter, access: base.shared.access,
+            passwords: base.shared.passwords, root: root, namespace: namespace.baseName)
+        placement = PlacementFollower(
+            core: base.core, submitter: base.submitter, root: root, namespace: namespace)
+        observer = ReplicaObserver(
+            core: base.core, exporter: components.operations.exporter, watches: components.handlers.watches,
+            admission: base.admission, consistency: components.operations.consistency,
+            observers: ReplicaObserver.Observers(
+                doctor: base.doctor, metrics: base.metrics, trail: base.trail, health: base.health))
 
-        let store = restored.checkpoints
-        let lock = restored.directory
-        workers = ReplicaWorkers(
-            log: restored.log, on: shared.workers.namespaceLogs, store: store, services: services,
+        if namespace.isReady { core.assumeBootstrapped() }
+        components.network.formatLevels.rootLevel = { root.snapshot.level }
+        base.clocks.countersFrom = namespace.restored.countersFrom
+        hosted.backups.lag.setGroup(createdAt: namespace.createdAt, isReady: namespace.isReady)
+        try hosted.start(
+            locator: locator, authority: mirror,
             awaitsRestoredData: namespace.isRestoring && !namespace.isDeferred
                 && !namespace.isSeeded(on: directory.replica))
-        self.core = core
-        handle = ReplicaHandle(components)
-        clock = shared.clock
-        observer = ReplicaObserver(components)
-        (self.environment, self.directory, self.components) = (environment, directory, components)
-        (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
-        mailbox = queues.mailbox
-        self.lock = lock
-        services.admission.scheduler.onResume = { [weak self] in if self?.isClosed == false { self?.wake() } }
+        base.admission.scheduler.onResume = { [weak self] in if self?.isClosed == false { self?.wake() } }
     }
 
     /// Returns the group's members according to its own state and the catalogue, either of which may be
@@ -140,8 +130,8 @@ package final class NamespaceReplica: EnvironmentAccess {
         }
     }
 
-    package var backups: BackupCoordinator { components.operations.backups }
-    package var doctor: Doctor { components.services.doctor }
+    package var backups: BackupCoordinator { hosted.backups }
+    package var doctor: Doctor { hosted.doctor }
     package var namespace: Namespace { placement.namespace }
 
     /// Whether clients should use this replica. One that is joining or has left has no current data.
@@ -162,7 +152,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     package var servesRequests: Bool { acceptsClients && placement.namespace.servesClients }
     /// Whether the replica takes no new requests, but will still respond to some.
     package var isFinishingRequests: Bool {
-        !servesRequests && !isDrained && !components.hostedReplica.isIdle
+        !servesRequests && !isDrained && !components.handlers.isIdle
     }
     package var isQuiescent: Bool { core.isQuiescent }
     /// The version of the permissions that this node has. The replica's copy follows it.
@@ -189,7 +179,7 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     package func submit(_ action: some Action) {
         wake()
-        handle.submitter.submitInternal(.act(AnyAction(action)))
+        hosted.submitter.submitInternal(.act(AnyAction(action)))
     }
 
     /// Asks the group's leader for a leader transfer to this replica.
@@ -211,13 +201,13 @@ package final class NamespaceReplica: EnvironmentAccess {
         } else {
             wake()
         }
-        components.inputRouter.route(.peer(report))
+        hosted.receive(report)
     }
 
     package func peerClosed(_ connection: ConnectionID) {
         guard components.cluster.peerConnections.contains(connection) else { return }
         wake()
-        components.cluster.peerConnections.remove(connection)
+        hosted.peerClosed(connection)
     }
 
     package func receive(_ reply: RootReply) {
@@ -244,7 +234,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         return hasOutput ? min(nextTurn, nextWork) : nextTurn
     }
 
-    private var nextWork: Instant { min(components.turn.deadline, mirror.deadline, placement.deadline) }
+    private var nextWork: Instant { min(hosted.turn.deadline, mirror.deadline, placement.deadline) }
 
     /// Begins a turn, if none has begun. Every input to the components must follow this call.
     package func wake() {
@@ -253,28 +243,28 @@ package final class NamespaceReplica: EnvironmentAccess {
         isInTurn = true
         environment.now = max(now, clock.now)
         environment.replicaCount = root.snapshot.replicaCount
-        components.services.clocks.updateWallTime()
+        components.base.clocks.updateWallTime()
         core.node.setServesClients(root.snapshot.servesClients)
-        components.turn.begin()
+        hosted.turn.begin()
     }
 
     package func finishTurn() {
         invariant(!isClosed, "a closed replica has no workers")
         wake()
-        let replica = components.hostedReplica
+        let replica = components.handlers
         core.node.setHasClients(
             hasOutput || !replica.isIdle || !replica.holds.isEmpty || environment.isStopping
-                || !placement.namespace.isSettled || replica.health.isActive)
-        components.turn.runTimers()
+                || !placement.namespace.isSettled || replica.serviceChecks.isActive)
+        hosted.turn.runTimers()
         mirror.advance()
         placement.advance()
-        components.turn.replicate()
-        components.turn.deliver()
+        hosted.turn.replicate()
+        hosted.turn.deliver()
         core.sharedAllowance?.finishTurn(&core.node)
         (isInTurn, isWaking) = (false, core.isUnconfirmed)
         updateProgress()
         hasOutput =
-            components.hostedReplica.hasOutput || !components.services.buffers.isEmpty
+            components.handlers.hasOutput || !components.base.buffers.isEmpty
             || !components.operations.downloads.isEmpty
         nextTurn = min(nextWork, now + Self.maxSleep * (isQuiescent ? 20 : 1))
     }
@@ -291,44 +281,44 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     package func drainMailbox() {
         wake()
-        components.inputRouter.drainMailbox()
+        hosted.drainMailbox()
     }
 
     package func route(_ request: Request, on handle: RequestHandle) {
         wake()
         if !request.hasPathPrefix("/kv/"), !request.hasPathPrefix("/peer/"),
-            components.services.transport.origin(of: handle) == nil
+            components.base.transport.origin(of: handle) == nil
         {
             holdRequests[handle.slot] = request
             holdRequests[handle.slot]?.body = []
         }
-        components.requestRouter.route(request, on: handle)
+        hosted.route(request, on: handle)
     }
 
     /// Gives up the holds for another replica to continue, and returns those that this node must relay.
     package func detachHolds() -> [(HoldDescriptor, Request, RequestHandle)] {
         wake()
-        detachedHolds = detachedHolds.filter { components.services.transport.isWaiting($0) }
-        return components.hostedReplica.holds.detachAll().compactMap { handle, hold in
+        detachedHolds = detachedHolds.filter { components.base.transport.isWaiting($0) }
+        return components.handlers.holds.detachAll().compactMap { handle, hold in
             detachedHolds.insert(handle)
             return holdRequests[handle.slot].map { (hold, $0, handle) }
         }
     }
 
-    package var hasHolds: Bool { !components.hostedReplica.holds.isEmpty }
+    package var hasHolds: Bool { !components.handlers.holds.isEmpty }
 
     package func requestClosed(_ handle: RequestHandle) {
         wake()
         holdRequests[handle.slot] = nil
-        let inFlight: InFlightRequests = components.services.inFlight
+        let inFlight: InFlightRequests = components.base.inFlight
         let hasResponded: Bool = inFlight.last(on: handle)?.isConcluded == true
-        components.services.responder.notifyClosed(handle)
+        hosted.requestClosed(handle)
         if hasResponded { inFlight.remove(handle) }
     }
 
     package func requestDrained(_ handle: RequestHandle) {
         wake()
-        components.hostedReplica.watches.reportUnsent(on: handle)
+        hosted.requestDrained(handle)
     }
 
     // MARK: Stopping
@@ -346,19 +336,19 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     /// Asks the workers to stop, and disconnects the clients that still wait for a response.
     package func close() {
-        let transport = components.services.transport
-        for (handle, _) in components.services.inFlight.all {
+        let transport = components.base.transport
+        for (handle, _) in components.base.inFlight.all {
             if transport.isWaiting(handle), !detachedHolds.contains(handle) { transport.close(handle) }
-            components.services.inFlight.remove(handle)
+            components.base.inFlight.remove(handle)
         }
         invariant(!isClosed, "the replica is already closed")
         isClosed = true
         onWake = {}
-        components.services.admission.scheduler.isClosed = true
+        components.base.admission.scheduler.isClosed = true
         mirror.cancel()
         account.close()
         components.operations.exporter.contribute(isClosing: true)
-        workers.requestStop()
+        hosted.requestStop()
     }
 
     /// Returns a search for the locks, which may run on another thread.
@@ -369,12 +359,12 @@ package final class NamespaceReplica: EnvironmentAccess {
         return { ReplicaLocks(state: state, unapplied: unapplied, hasData: hasData) }
     }
 
-    package func hasClosed() -> Bool { workers.haveEnded() }
+    package func hasClosed() -> Bool { hosted.hasStopped() }
 
     /// Waits for the workers after ``close()``.
     package func join() {
         invariant(isClosed, "the replica still needs its workers")
-        workers.stop()
+        hosted.stop()
     }
 }
 

@@ -17,9 +17,12 @@ final class PlacementFollower: EnvironmentAccess {
     private var reconciler = ReplicaSetReconciler()
     private var nextDivision: Instant = .zero
 
-    init(services: RequestServices, root: RootLink, namespace: Namespace) {
-        (environment, core, submitter) = (services.environment, services.core, services.submitter)
-        (self.root, self.namespace) = (root, namespace)
+    init(core: ReplicaCore, submitter: CommandSubmitter, root: RootLink, namespace: Namespace) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
+        self.root = root
+        self.namespace = namespace
     }
 
     func setPreferredLeader(_ replica: NodeID?) { reconciler.preferredLeader = replica }

@@ -12,33 +12,41 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let root: RootLink
-    private let shared: SharedServices
+    private let keyring: PeerKeyring
+    private let process: any ProcessView
+    private let clock: LoopClock
     private var namespace: Namespace
     /// The node of each replica. A removed one stays, because it must be told of its removal.
     private var nodes: [NodeID: NodeID] = [:]
     /// The version of the credentials that the transport has.
     private var keyringVersion: Int?
 
-    init(environment: NodeEnvironment, namespace: Namespace, root: RootLink, shared: SharedServices) {
+    init(
+        environment: NodeEnvironment, namespace: Namespace, root: RootLink, keyring: PeerKeyring,
+        process: any ProcessView, clock: LoopClock
+    ) {
         (self.environment, self.namespace, self.root) = (environment, namespace, root)
-        self.shared = shared
+        self.keyring = keyring
+        self.process = process
+        self.clock = clock
         update(namespace)
     }
 
     private var headers: [String] {
         var members = root.snapshot.memberList
         members.advertise(members.localMember.baseURL(of: namespace.name), for: members.localID)
-        return peerHeaders(configuration, members, shared.gate.keyring)
+        return peerHeaders(configuration, members, keyring)
             + ["\(Self.groupHeader): \(namespace.group.rawValue)"]
     }
 
     func post(_ command: PeerCommand) -> Bool {
-        if exchange(&keyringVersion, with: shared.gate.keyring.version) != keyringVersion {
+        if exchange(&keyringVersion, with: keyring.version) != keyringVersion {
             root.send(.peer(.setHeaders(headers: headers), node: nil))
         }
         switch command {
         case .send(let peer, _, _, _), .fetch(_, let peer, _, _, _):
-            guard let node = nodes[peer], !shared.isPartitioned(root.snapshot.memberList.localID, from: node)
+            guard let node = nodes[peer],
+                !process.isPartitioned(root.snapshot.memberList.localID, from: node, at: clock.now)
             else { return false }
             root.send(.peer(command, node: node))
         default: root.send(.peer(command, node: nil))

@@ -15,7 +15,13 @@ final class ReplicaObserver: EnvironmentAccess {
     private static let minElectionTimeouts: Int = 4
 
     let environment: NodeEnvironment
-    private let components: ReplicaComponents
+    private let exporter: MetricsExporter
+    private let metrics: NodeMetrics
+    private let watches: WatchManager
+    private let admission: AdmissionControl
+    private let trail: TransitionLog
+    private let consistency: ConsistencyChecker
+    private let health: MemberHealth
     private let core: ReplicaCore
     private let doctor: Doctor
     private var quiescentAt: Instant = .zero
@@ -27,26 +33,43 @@ final class ReplicaObserver: EnvironmentAccess {
     private(set) var busyKeys: [KeyStats] = []
     private(set) var requestsPerSecond: Int = 0
 
-    init(_ components: ReplicaComponents) {
-        environment = components.services.environment
-        self.components = components
-        core = components.services.core
-        doctor = components.services.doctor
+    /// The components that have watched the replica.
+    struct Observers {
+        let doctor: Doctor
+        let metrics: NodeMetrics
+        let trail: TransitionLog
+        let health: MemberHealth
     }
 
-    var requests: (pending: Int, waiting: Int) { components.operations.exporter.requests }
+    init(
+        core: ReplicaCore, exporter: MetricsExporter, watches: WatchManager, admission: AdmissionControl,
+        consistency: ConsistencyChecker, observers: Observers
+    ) {
+        self.exporter = exporter
+        metrics = observers.metrics
+        self.watches = watches
+        self.admission = admission
+        trail = observers.trail
+        self.consistency = consistency
+        health = observers.health
+        environment = core.environment
+        self.core = core
+        doctor = observers.doctor
+    }
 
-    var logBytes: Int { components.services.metrics.logBytes }
+    var requests: (pending: Int, waiting: Int) { exporter.requests }
+
+    var logBytes: Int { metrics.logBytes }
 
     func update() {
         if core.isQuiescent { quiescentAt = now }
         guard doctor.nextSample <= now else { return }
-        let watchers: (behind: Int, open: Int) = components.hostedReplica.watches.counts
+        let watchers: (behind: Int, open: Int) = watches.counts
         doctor.sample(
             at: now, hasLeader: core.leaderHint != nil, watchersBehind: watchers.behind,
             refusedConnections: 0,
             queues: core.isLeader ? core.keyspace.queues(limit: Doctor.queues) : [])
-        components.operations.exporter.contribute()
+        exporter.contribute()
         measureRate()
         if nextSearch <= now { search() }
         var checks: [any DiagnosticCheck] = laggingReplicas()
@@ -57,7 +80,7 @@ final class ReplicaObserver: EnvironmentAccess {
     }
 
     private func measureRate() {
-        let count: Int = components.services.admission.scheduler.callCount
+        let count: Int = admission.scheduler.callCount
         while callCounts.count > 1, now - callCounts[1].time >= Self.rateWindow { callCounts.removeFirst() }
         if let first = callCounts.first {
             requestsPerSecond = Int((Double(count - first.count) / (now - first.time).seconds).rounded(.up))
@@ -71,12 +94,12 @@ final class ReplicaObserver: EnvironmentAccess {
         var checks: [any DiagnosticCheck] = leaderChanges()
         if core.isLeader {
             checks += ReplicatedStateChecks(keyspace: core.keyspace, time: wall)
-                .all(components.services.trail.newest(TransitionLog.capacity, of: .task)) {
+                .all(trail.newest(TransitionLog.capacity, of: .task)) {
                     doctor.growth(of: $0, at: now)
                 }.map(\.figures)
         }
         // A quiescent group does not change, and compares nothing.
-        var consistency: ConsistencyStats = components.operations.consistency.stats
+        var consistency: ConsistencyStats = consistency.stats
         consistency.age = min(consistency.age, now - quiescentAt)
         checks.append(consistency)
         stateFindings = evaluate(checks)
@@ -86,7 +109,7 @@ final class ReplicaObserver: EnvironmentAccess {
 
     private func leaderChanges() -> [any DiagnosticCheck] {
         guard let last = doctor.leaderChanges.last, now - last < LeaderStats.window else { return [] }
-        let timeouts: Int = components.services.trail.newest(TransitionLog.capacity, of: .raft).count {
+        let timeouts: Int = trail.newest(TransitionLog.capacity, of: .raft).count {
             $0.cause == "election_timeout"
                 && wall.milliseconds - $0.time.milliseconds < LeaderStats.window.milliseconds
         }
@@ -97,7 +120,7 @@ final class ReplicaObserver: EnvironmentAccess {
     /// Unreachable and joining replicas have findings of their own.
     private func laggingReplicas() -> [any DiagnosticCheck] {
         guard core.isLeader, !core.isQuiescent else { return [] }
-        let monitor: ReplicaLagMonitor = components.services.lagTracker.refresh()
+        let monitor: ReplicaLagMonitor = health.refresh()
         return core.raft.peers.compactMap { peer in
             guard !peer.isLearner, let contact = peer.lastContact,
                 now - contact < configuration.electionTimeout,

@@ -1,7 +1,7 @@
+import Backups
 import Consensus
 package import Diagnostics
 import NodeSettings
-import NodeStorage
 package import Primitives
 package import Replication
 package import Store
@@ -88,7 +88,7 @@ package struct ReplicaStatistics: Sendable {
             !core.isReady && !replica.isWaking && !replica.environment.isStopping
             && sampledAt - (core.currentAsOf ?? startedAt) > Self.leaderTimeout
         if sampledAt - startedAt > Self.leaderTimeout * 2 { missingVote = core.missingVote }
-        if isLeaderless { unreachableReplicas = replica.handle.quorum.unreachableMembers }
+        if isLeaderless { unreachableReplicas = replica.hosted.health.unreachable }
         hasEtcdURL = core.keyspace.etcdURL(of: replica.directory.replica) != nil
         if core.isReady, core.keyspace.dependsOnHosts {
             failedHosts = core.keyspace.failedHosts

@@ -15,7 +15,7 @@ package final class StatusReporter: EnvironmentAccess {
     private let node: any ProcessView
     private let gate: ConnectionGate
     private let faultControl: FaultControl?
-    private let lagTracker: ReplicaLagTracker
+    private let health: MemberHealth
     private let quorum: QuorumMonitor
     private let clocks: ClockService
     private let formatLevels: FormatLevelManager
@@ -27,27 +27,42 @@ package final class StatusReporter: EnvironmentAccess {
     package var departedMembers: () -> Set<NodeID> = { [] }
     package lazy var securityWarnings: () -> [String] = { [gate] in gate.securityWarnings }
 
+    /// The sources of the node's part of the status.
+    struct Process {
+        let node: any ProcessView
+        let gate: ConnectionGate
+        let clocks: ClockService
+        let faultControl: FaultControl?
+    }
+
+    /// The sources of what it says about the other replicas.
+    struct Peers {
+        let health: MemberHealth
+        let quorum: QuorumMonitor
+        let formatLevels: FormatLevelManager
+    }
+
     init(
-        services: RequestServices, faultControl: FaultControl?, formatLevels: FormatLevelManager,
-        resources: ResourceLimitEnforcer, serviceState: OutOfServiceHandler
+        core: ReplicaCore, metrics: NodeMetrics, resources: ResourceLimitEnforcer,
+        serviceState: OutOfServiceHandler, process: Process, peers: Peers
     ) {
-        environment = services.environment
-        core = services.core
-        metrics = services.metrics
-        node = services.shared.node
-        gate = services.gate
-        self.faultControl = faultControl
-        lagTracker = services.lagTracker
-        quorum = services.quorum
-        clocks = services.clocks
-        self.formatLevels = formatLevels
+        environment = core.environment
+        self.core = core
+        self.metrics = metrics
+        node = process.node
+        gate = process.gate
+        faultControl = process.faultControl
+        health = peers.health
+        quorum = peers.quorum
+        clocks = process.clocks
+        formatLevels = peers.formatLevels
         self.resources = resources
         self.serviceState = serviceState
     }
 
     package func status() -> NodeStatus {
-        let copies = lagTracker.refresh()
-        var laggingNodes = lagTracker.laggingNodes
+        let copies = health.refresh()
+        var laggingNodes = health.laggingNodes
         if isPlanted(.behindPassesForWell) { laggingNodes = [] }
         var status = NodeView(
             node: core.node, configuration: configuration, memberList: memberList,

@@ -14,14 +14,17 @@ package final class TransitionRecorder: EnvironmentAccess {
     private let permissions: PermissionChecker
     private let streamer: StreamManager
 
-    init(services: RequestServices, streamer: StreamManager) {
-        environment = services.environment
-        core = services.core
-        streams = services.streams
-        trail = services.trail
-        clocks = services.clocks
-        responder = services.responder
-        permissions = services.permissions
+    init(
+        core: ReplicaCore, trail: TransitionLog, clocks: ClockService, responder: Responder,
+        permissions: PermissionChecker, streamer: StreamManager
+    ) {
+        environment = core.environment
+        self.core = core
+        streams = streamer.streams
+        self.trail = trail
+        self.clocks = clocks
+        self.responder = responder
+        self.permissions = permissions
         self.streamer = streamer
     }
 

@@ -18,10 +18,10 @@ package final class FaultInjector: EnvironmentAccess {
     /// Stops the other event loops for this time.
     package var onPause: (Instant.TimeAmount) -> Void = { _ in }
 
-    init(services: RequestServices, control: FaultControl) {
-        environment = services.environment
-        core = services.core
-        peerChannel = services.peerChannel
+    init(core: ReplicaCore, peerChannel: any PeerChannel, control: FaultControl) {
+        environment = core.environment
+        self.core = core
+        self.peerChannel = peerChannel
         self.control = control
     }
 

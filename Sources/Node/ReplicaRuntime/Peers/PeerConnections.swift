@@ -26,13 +26,16 @@ package final class PeerConnections: EnvironmentAccess {
     private var byLink: [Peer]
     private var nextReview: Instant = .never
 
-    init(services: RequestServices, injector: FaultInjector?, formatLevels: FormatLevelManager) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
+    init(
+        core: ReplicaCore, transport: any ClientTransport, injector: FaultInjector?,
+        formatLevels: FormatLevelManager
+    ) {
+        environment = core.environment
+        self.core = core
+        self.transport = transport
         self.injector = injector
         self.formatLevels = formatLevels
-        byLink = Array(repeating: Peer(), count: environment.memberList.peers.count)
+        byLink = Array(repeating: Peer(), count: core.environment.memberList.peers.count)
     }
 
     func requestClosed(_ handle: RequestHandle) {

@@ -15,7 +15,7 @@ package final class PeerReceiver: EnvironmentAccess {
     private let transport: any ClientTransport
     private let metrics: NodeMetrics
     private let gate: ConnectionGate
-    private let lagTracker: ReplicaLagTracker
+    private let health: MemberHealth
     private let clocks: ClockService
     private let responder: Responder
     private let validator: PeerValidator
@@ -28,25 +28,47 @@ package final class PeerReceiver: EnvironmentAccess {
     /// Called for each batch of messages, before its cluster is checked.
     package var onCaller: (Request, ClusterID, RequestHandle) -> Void = { _, _, _ in }
 
+    /// The components that learn from each batch.
+    struct Observers {
+        let metrics: NodeMetrics
+        let health: MemberHealth
+        let clocks: ClockService
+        let resources: ResourceLimitEnforcer
+    }
+
+    /// The components that may reject a batch.
+    struct Guards {
+        let gate: ConnectionGate
+        let validator: PeerValidator
+        let injector: FaultInjector?
+    }
+
+    /// The components that track the peers.
+    struct Members {
+        let formatLevels: FormatLevelManager
+        let peerConnections: PeerConnections
+        let membership: MembershipManager
+    }
+
     init(
-        services: RequestServices, network: NetworkComponents, resources: ResourceLimitEnforcer,
-        peerConnections: PeerConnections, membership: MembershipManager
+        core: ReplicaCore, responder: Responder, peerSender: PeerSender, observers: Observers, guards: Guards,
+        members: Members
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        metrics = services.metrics
-        gate = services.gate
-        lagTracker = services.lagTracker
-        clocks = services.clocks
-        responder = services.responder
-        validator = network.validator
-        injector = network.injector
-        peerSender = network.peerSender
-        formatLevels = network.formatLevels
-        self.resources = resources
-        self.peerConnections = peerConnections
-        self.membership = membership
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        metrics = observers.metrics
+        gate = guards.gate
+        health = observers.health
+        clocks = observers.clocks
+        self.responder = responder
+        validator = guards.validator
+        injector = guards.injector
+        self.peerSender = peerSender
+        formatLevels = members.formatLevels
+        resources = observers.resources
+        peerConnections = members.peerConnections
+        membership = members.membership
     }
 
     func receiveMessages(_ request: Request, on handle: RequestHandle) {
@@ -122,7 +144,7 @@ package final class PeerReceiver: EnvironmentAccess {
             }
         }
         resources.recordPeerStatus(request.query, from: envelope.from)
-        lagTracker.recordStatus(request.query, from: envelope.from)
+        health.recordStatus(request.query, from: envelope.from)
         if let injector, injector.isLost(envelope) {
             return transport.respond(to: handle, Response(status: 204))
         }

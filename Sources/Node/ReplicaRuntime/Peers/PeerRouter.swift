@@ -5,8 +5,7 @@ import Primitives
 import Transport
 
 /// Routes requests under `/peer/`, and the replies to this node's own peer requests.
-package final class PeerRouter: EnvironmentAccess {
-    package let environment: NodeEnvironment
+package final class PeerRouter {
     private let delegates: ReplicaDelegates
     private let validator: PeerValidator
     private let responder: Responder
@@ -16,13 +15,12 @@ package final class PeerRouter: EnvironmentAccess {
     private let peerReceiver: PeerReceiver
 
     init(
-        services: RequestServices, validator: PeerValidator, injector: FaultInjector?,
+        delegates: ReplicaDelegates, responder: Responder, validator: PeerValidator, injector: FaultInjector?,
         voteCheck: VoteEligibilityCheck, snapshots: SnapshotTransfer, peerReceiver: PeerReceiver
     ) {
-        environment = services.environment
-        delegates = services.delegates
+        self.delegates = delegates
         self.validator = validator
-        responder = services.responder
+        self.responder = responder
         self.injector = injector
         self.voteCheck = voteCheck
         self.snapshots = snapshots

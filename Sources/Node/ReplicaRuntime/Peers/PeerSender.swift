@@ -15,7 +15,7 @@ package final class PeerSender: EnvironmentAccess {
     private let transport: any ClientTransport
     private let metrics: NodeMetrics
     private let peerChannel: any PeerChannel
-    private let lagTracker: ReplicaLagTracker
+    private let health: MemberHealth
     private let clocks: ClockService
     private let explainer: WriteExplainer
     private let injector: FaultInjector?
@@ -27,15 +27,25 @@ package final class PeerSender: EnvironmentAccess {
     private var urls: [NodeID: (base: String, messages: String)] = [:]
     private var nextStatusAt = Instant.zero
 
-    init(services: RequestServices, injector: FaultInjector?, validator: PeerValidator) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        metrics = services.metrics
-        peerChannel = services.peerChannel
-        lagTracker = services.lagTracker
-        clocks = services.clocks
-        explainer = services.explainer
+    /// The components that record what is sent.
+    struct Observers {
+        let metrics: NodeMetrics
+        let health: MemberHealth
+        let explainer: WriteExplainer
+    }
+
+    init(
+        core: ReplicaCore, transport: any ClientTransport, peerChannel: any PeerChannel, clocks: ClockService,
+        injector: FaultInjector?, validator: PeerValidator, observers: Observers
+    ) {
+        environment = core.environment
+        self.core = core
+        self.transport = transport
+        metrics = observers.metrics
+        self.peerChannel = peerChannel
+        health = observers.health
+        self.clocks = clocks
+        explainer = observers.explainer
         self.injector = injector
         self.validator = validator
     }
@@ -113,7 +123,7 @@ package final class PeerSender: EnvironmentAccess {
         let shortage = isLeader ? clusterShortage : ownShortage
         let hasVote = core.eligibility.bootstrap == nil
         let previous = statusQuery
-        statusQuery = ([shortage?.query].compactMap { $0 } + lagTracker.status()).joined(separator: "&")
+        statusQuery = ([shortage?.query].compactMap { $0 } + health.status()).joined(separator: "&")
         if statusQuery != previous || urls.count > memberList.members.count { urls = [:] }
         // When there is no longer anything to report, the empty status is sent once.
         guard statusQuery.isEmpty ? !previous.isEmpty : previous.isEmpty || now >= nextStatusAt else {

@@ -38,12 +38,12 @@ package final class PeerValidator: EnvironmentAccess {
     /// When each older member last sent a request, and whether that named the member's URL.
     private var olderPeers: [NodeID: (calledAt: Instant, hasMemberURL: Bool)] = [:]
 
-    init(services: RequestServices) {
-        environment = services.environment
-        gate = services.gate
-        core = services.core
-        responder = services.responder
-        submitter = services.submitter
+    init(core: ReplicaCore, gate: ConnectionGate, responder: Responder, submitter: CommandSubmitter) {
+        environment = core.environment
+        self.gate = gate
+        self.core = core
+        self.responder = responder
+        self.submitter = submitter
     }
 
     /// The query string that carries this node's history ID (the cluster's random identity) in a request to a

@@ -24,14 +24,17 @@ final class SnapshotTransfer: EnvironmentAccess {
     /// The size of the last snapshot, as far as it has been received.
     var receivedBytes: Int = 0
 
-    init(services: RequestServices, injector: FaultInjector?) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        peerChannel = services.peerChannel
-        checkpointQueue = services.queues.checkpoints
-        mailbox = services.queues.mailbox
-        responder = services.responder
+    init(
+        core: ReplicaCore, peerChannel: any PeerChannel, queues: ReplicaQueues, responder: Responder,
+        injector: FaultInjector?
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        self.peerChannel = peerChannel
+        checkpointQueue = queues.checkpoints
+        mailbox = queues.mailbox
+        self.responder = responder
         self.injector = injector
     }
 

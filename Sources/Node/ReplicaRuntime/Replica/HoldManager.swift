@@ -20,14 +20,15 @@ package final class HoldManager: EnvironmentAccess {
     /// When the next lease must be renewed for a connected client.
     private(set) var deadline = Instant.never
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        responder = services.responder
-        permissions = services.permissions
-        submitter = services.submitter
+    init(core: ReplicaCore, responder: Responder, permissions: PermissionChecker, submitter: CommandSubmitter)
+    {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
+        self.responder = responder
+        self.permissions = permissions
+        self.submitter = submitter
     }
 
     func requestClosed(_ handle: RequestHandle) { if !table.isEmpty { remove(handle) } }

@@ -21,20 +21,27 @@ final class LeadershipHandler: EnvironmentAccess {
     /// Why a leadership transfer failed. Set while the waiting clients are notified.
     private var failedTransfer: String?
 
+    /// The components that record changes of leader.
+    struct Observers {
+        let metrics: NodeMetrics
+        let doctor: Doctor
+        let transitions: TransitionRecorder
+    }
+
     init(
-        services: RequestServices, peerSender: PeerSender, longPolls: LongPollManager,
-        transitions: TransitionRecorder
+        core: ReplicaCore, quorum: QuorumMonitor, responder: Responder, peerSender: PeerSender,
+        longPolls: LongPollManager, observers: Observers
     ) {
-        environment = services.environment
-        core = services.core
-        metrics = services.metrics
-        doctor = services.doctor
-        waiters = services.waiters
-        quorum = services.quorum
-        responder = services.responder
+        environment = core.environment
+        self.core = core
+        metrics = observers.metrics
+        doctor = observers.doctor
+        waiters = longPolls.waiters
+        self.quorum = quorum
+        self.responder = responder
         self.peerSender = peerSender
         self.longPolls = longPolls
-        self.transitions = transitions
+        transitions = observers.transitions
     }
 
     func transfer(_ plan: TransferPlan, on handle: RequestHandle) {

@@ -34,13 +34,16 @@ package final class VoteEligibilityCheck: EnvironmentAccess {
     /// When to next log why the node has no vote.
     private var nextWarning = Instant.never
 
-    init(services: RequestServices, validator: PeerValidator, peerSender: PeerSender) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        peerChannel = services.peerChannel
-        responder = services.responder
-        pool = services.logWorkers
+    init(
+        core: ReplicaCore, peerChannel: any PeerChannel, responder: Responder, logWorkers: WorkerPool,
+        validator: PeerValidator, peerSender: PeerSender
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        self.peerChannel = peerChannel
+        self.responder = responder
+        pool = logWorkers
         self.validator = validator
         self.peerSender = peerSender
     }

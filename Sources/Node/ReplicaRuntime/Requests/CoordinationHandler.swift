@@ -25,25 +25,38 @@ final class CoordinationHandler: EnvironmentAccess {
     private let renewer: WaiterRenewer
     private let grants: GrantVerifier
 
+    /// The components that record how a write went.
+    struct Observers {
+        let tracer: RequestTracer
+        let explainer: WriteExplainer
+    }
+
+    /// The components that keep requests open.
+    struct Waits {
+        let longPolls: LongPollManager
+        let holds: HoldManager
+        let renewer: WaiterRenewer
+    }
+
     init(
-        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager, holds: HoldManager,
-        renewer: WaiterRenewer
+        core: ReplicaCore, responder: Responder, submitter: CommandSubmitter, rateLimits: RequestAccounts,
+        staleness: StalenessPolicy, observers: Observers, waits: Waits
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        waiters = services.waiters
-        tracer = services.tracer
-        responder = services.responder
-        submitter = services.submitter
-        explainer = services.explainer
-        rateLimits = services.rateLimits
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
+        waiters = waits.longPolls.waiters
+        tracer = observers.tracer
+        self.responder = responder
+        self.submitter = submitter
+        explainer = observers.explainer
+        self.rateLimits = rateLimits
         self.staleness = staleness
-        self.longPolls = longPolls
-        self.holds = holds
-        self.renewer = renewer
-        grants = GrantVerifier(services: services)
+        longPolls = waits.longPolls
+        holds = waits.holds
+        renewer = waits.renewer
+        grants = GrantVerifier(core: core, responder: responder, submitter: submitter)
     }
 
     /// Fails a request that is queued in the replicated state, for example for a lock.

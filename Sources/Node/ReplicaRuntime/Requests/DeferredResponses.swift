@@ -16,13 +16,19 @@ final class DeferredResponses: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .milliseconds(10)
 
     let environment: NodeEnvironment
-    let services: RequestServices
+    let core: ReplicaCore
+    let responder: Responder
+    let explainer: WriteExplainer
+    let quorum: QuorumMonitor
     private var waiting: [Wait] = []
     private var nextCheck: Instant = .never
 
-    init(services: RequestServices) {
-        environment = services.environment
-        self.services = services
+    init(core: ReplicaCore, responder: Responder, explainer: WriteExplainer, quorum: QuorumMonitor) {
+        environment = core.environment
+        self.core = core
+        self.responder = responder
+        self.explainer = explainer
+        self.quorum = quorum
     }
 
     var deadline: Instant { nextCheck }
@@ -35,14 +41,14 @@ final class DeferredResponses: EnvironmentAccess {
     func add(
         _ handle: RequestHandle, timeout: Instant.TimeAmount, respond: @escaping (_ isOverdue: Bool) -> Bool
     ) {
-        let start: Instant = services.inFlight[handle]?.startedAt ?? now
+        let start: Instant = responder.inFlight[handle]?.startedAt ?? now
         let deadline: Instant = waiting.count < Self.maxWaiting ? start + timeout : now
         waiting.append(Wait(handle: handle, deadline: deadline, respond: respond))
         nextCheck = .zero
     }
 
     private func check() {
-        for wait in exchange(&waiting, with: []) where services.transport.isWaiting(wait.handle) {
+        for wait in exchange(&waiting, with: []) where responder.transport.isWaiting(wait.handle) {
             if !wait.respond(now >= wait.deadline || environment.isDraining) { waiting.append(wait) }
         }
         nextCheck = waiting.isEmpty ? .never : now + Self.interval

@@ -12,13 +12,12 @@ extension DeferredResponses {
     func deferDeletion(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle)
         -> Bool
     {
-        guard let name = plan.deletedNamespace, !services.core.keyspace.nodesServing(deleted: name).isEmpty,
+        guard let name = plan.deletedNamespace, !core.keyspace.nodesServing(deleted: name).isEmpty,
             let outcome = Self.success(outcome, deleting: name)
         else { return false }
-        let context: ResponseContext = services.explainer.writeContext(plan, id)
-        add(handle, timeout: plan.timeout) { [services] isOverdue in
-            let nodes: [String] = services.core.keyspace.nodesServing(deleted: name)
-            let responder: Responder = services.responder
+        let context: ResponseContext = explainer.writeContext(plan, id)
+        add(handle, timeout: plan.timeout) { [core, responder] isOverdue in
+            let nodes: [String] = core.keyspace.nodesServing(deleted: name)
             if nodes.isEmpty {
                 responder.send(handle, responder.api.render(write: plan, outcome: outcome, context: context))
             } else if isOverdue {

@@ -27,13 +27,13 @@ final class GrantVerifier: EnvironmentAccess {
     private let responder: Responder
     private let submitter: CommandSubmitter
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        responder = services.responder
-        submitter = services.submitter
+    init(core: ReplicaCore, responder: Responder, submitter: CommandSubmitter) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
+        self.responder = responder
+        self.submitter = submitter
     }
 
     /// A grant is unproven if half of it may be over, or if it `mayHaveEnded` for another reason.

@@ -14,13 +14,13 @@ final class ImportHandler: EnvironmentAccess {
     private let submitter: CommandSubmitter
     private let scheduler: CallScheduler
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        inFlight = services.inFlight
-        responder = services.responder
-        submitter = services.submitter
-        scheduler = services.admission.scheduler
+    init(core: ReplicaCore, responder: Responder, submitter: CommandSubmitter, admission: AdmissionControl) {
+        environment = core.environment
+        self.core = core
+        inFlight = responder.inFlight
+        self.responder = responder
+        self.submitter = submitter
+        scheduler = admission.scheduler
     }
 
     func begin(_ plan: ImportPlan, on handle: RequestHandle) {

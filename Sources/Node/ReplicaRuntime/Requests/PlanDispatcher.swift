@@ -5,33 +5,19 @@ import NodeServices
 import Store
 
 /// Passes each admitted request to the handler of its plan.
-final class PlanDispatcher {
-    private let core: ReplicaCore
-    private let clocks: ClockService
-    private let responder: Responder
-    private let reads: ReadHandler
-    private let imports: ImportHandler
-    private let writes: WriteHandler
-    private let inboxes: InboxHandler
-    private let messages: MessageTracker
-    private let leadership: LeadershipHandler
-    private let transitions: TransitionRecorder
-    private let delegates: ReplicaDelegates
-    private let queries: ReplicaQueryHandler
-
-    init(services: RequestServices, replica: HostedReplica, queries: ReplicaQueryHandler) {
-        core = services.core
-        clocks = services.clocks
-        responder = services.responder
-        reads = replica.reads
-        imports = replica.imports
-        writes = replica.writes
-        (inboxes, messages) = (replica.inboxes, replica.messages)
-        leadership = replica.leadership
-        transitions = replica.transitions
-        delegates = services.delegates
-        self.queries = queries
-    }
+struct PlanDispatcher {
+    let core: ReplicaCore
+    let clocks: ClockService
+    let responder: Responder
+    let delegates: ReplicaDelegates
+    let reads: ReadHandler
+    let imports: ImportHandler
+    let writes: WriteHandler
+    let inboxes: InboxHandler
+    let messages: MessageTracker
+    let leadership: LeadershipHandler
+    let transitions: TransitionRecorder
+    let queries: ReplicaQueryHandler
 
     func dispatch(_ plan: Plan, of request: Request, on handle: RequestHandle) {
         guard acceptsClock(of: request, on: handle) else { return }

@@ -37,24 +37,38 @@ final class ReadHandler: EnvironmentAccess {
     /// Reads that wait until the revision history is complete, at most one per connection.
     private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
 
+    /// The components that send responses.
+    struct Output {
+        let responder: Responder
+        let refusals: RefusalResponder
+        let buffers: ResponseBuffers
+    }
+
+    /// The components that take over a read that waits or streams.
+    struct LongReads {
+        let longPolls: LongPollManager
+        let streamer: StreamManager
+        let watches: WatchManager
+    }
+
     init(
-        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager,
-        streamer: StreamManager, watches: WatchManager
+        core: ReplicaCore, admission: AdmissionControl, permissions: PermissionChecker,
+        staleness: StalenessPolicy, output: Output, longReads: LongReads
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        waiters = services.waiters
-        calls = services.admission.scheduler
-        refusals = services.refusals
-        buffers = services.buffers
-        responder = services.responder
-        permissions = services.permissions
+        environment = core.environment
+        self.core = core
+        transport = output.responder.transport
+        inFlight = output.responder.inFlight
+        waiters = longReads.longPolls.waiters
+        calls = admission.scheduler
+        refusals = output.refusals
+        buffers = output.buffers
+        responder = output.responder
+        self.permissions = permissions
         self.staleness = staleness
-        self.longPolls = longPolls
-        self.streamer = streamer
-        self.watches = watches
+        longPolls = longReads.longPolls
+        streamer = longReads.streamer
+        watches = longReads.watches
         serviceStates = ServiceStateCache(core: core)
     }
 

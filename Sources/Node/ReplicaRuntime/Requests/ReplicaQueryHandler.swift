@@ -28,21 +28,35 @@ package final class ReplicaQueryHandler: EnvironmentAccess {
     /// Each read may hold more than 1 MiB of entries, which no memory budget counts.
     private static let maxPendingLogReads = 16
 
-    init(services: RequestServices, operations: OperationsComponents, longPolls: LongPollManager) {
-        environment = services.environment
-        delegates = services.delegates
-        core = services.core
-        waiters = services.waiters
-        trail = services.trail
-        diskQueue = services.queues.disk
-        quorum = services.quorum
-        responder = services.responder
+    /// The components that produce the answers.
+    struct Reports {
+        let trail: TransitionLog
+        let quorum: QuorumMonitor
+        let consistency: ConsistencyChecker
+        let statusReporter: StatusReporter
+        let downloads: BackupDownloads
+        let exporter: MetricsExporter
+        let sampler: MetricsSampler
+    }
+
+    init(
+        core: ReplicaCore, delegates: ReplicaDelegates, queues: ReplicaQueues, responder: Responder,
+        longPolls: LongPollManager, reports: Reports
+    ) {
+        environment = core.environment
+        self.delegates = delegates
+        self.core = core
+        waiters = longPolls.waiters
+        trail = reports.trail
+        diskQueue = queues.disk
+        quorum = reports.quorum
+        self.responder = responder
         self.longPolls = longPolls
-        consistency = operations.consistency
-        statusReporter = operations.statusReporter
-        downloads = operations.downloads
-        exporter = operations.exporter
-        sampler = operations.sampler
+        consistency = reports.consistency
+        statusReporter = reports.statusReporter
+        downloads = reports.downloads
+        exporter = reports.exporter
+        sampler = reports.sampler
     }
 
     /// Resumes a request that waits for a Raft transition after the one numbered `known`.

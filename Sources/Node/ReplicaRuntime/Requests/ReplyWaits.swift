@@ -18,16 +18,19 @@ final class ReplyWaits: EnvironmentAccess {
     private let explainer: WriteExplainer
     private let accounts: RequestAccounts
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        waiters = services.waiters
-        tracer = services.tracer
-        responder = services.responder
-        explainer = services.explainer
-        accounts = services.rateLimits
+    init(
+        core: ReplicaCore, waiters: Waiters, tracer: RequestTracer, responder: Responder,
+        explainer: WriteExplainer, rateLimits: RequestAccounts
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
+        self.waiters = waiters
+        self.tracer = tracer
+        self.responder = responder
+        self.explainer = explainer
+        accounts = rateLimits
     }
 
     /// Rejects a request that may not wait, before it is published.

@@ -1,32 +1,17 @@
 import API
 
 /// Passes a request back to its handler after it has waited for a read index or in a long poll.
-final class RequestResumer: EnvironmentAccess {
-    let environment: NodeEnvironment
-    private let delegates: ReplicaDelegates
-    private let responder: Responder
-    private let reads: ReadHandler
-    private let coordination: CoordinationHandler
-    private let leadership: LeadershipHandler
-    private let downloads: BackupDownloads
-    private let queries: ReplicaQueryHandler
-    private let replies: ReplyWaits
-    private let inboxes: InboxHandler
-    private let messages: MessageTracker
-
-    init(
-        services: RequestServices, replica: HostedReplica, downloads: BackupDownloads,
-        queries: ReplicaQueryHandler
-    ) {
-        environment = services.environment
-        delegates = services.delegates
-        responder = services.responder
-        (reads, coordination, leadership) = (replica.reads, replica.coordination, replica.leadership)
-        (inboxes, messages) = (replica.inboxes, replica.messages)
-        self.downloads = downloads
-        self.queries = queries
-        replies = ReplyWaits(services: services)
-    }
+struct RequestResumer {
+    let delegates: ReplicaDelegates
+    let responder: Responder
+    let reads: ReadHandler
+    let coordination: CoordinationHandler
+    let leadership: LeadershipHandler
+    let inboxes: InboxHandler
+    let messages: MessageTracker
+    let downloads: BackupDownloads
+    let queries: ReplicaQueryHandler
+    let replies: ReplyWaits
 
     /// Continues a request after its read index was confirmed, or could not be.
     func resume(_ request: PendingRequest, failure: ProblemCode?) {

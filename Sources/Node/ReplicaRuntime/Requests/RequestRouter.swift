@@ -20,21 +20,29 @@ package final class RequestRouter: EnvironmentAccess {
     private let peers: (Request, RequestHandle) -> Void
     private let dispatch: (Plan, Request, RequestHandle) -> Void
 
+    /// The components that admit or refuse a request.
+    struct Guards {
+        let gate: ConnectionGate
+        let admission: AdmissionControl
+        let rateLimits: RequestAccounts
+        let refusals: RefusalResponder
+    }
+
     init(
-        services: RequestServices, gate: ConnectionGate,
+        core: ReplicaCore, tracer: RequestTracer, responder: Responder,
         peers: @escaping (Request, RequestHandle) -> Void,
-        dispatch: @escaping (Plan, Request, RequestHandle) -> Void
+        dispatch: @escaping (Plan, Request, RequestHandle) -> Void, guards: Guards
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        tracer = services.tracer
-        responder = services.responder
-        refusals = services.refusals
-        admission = services.admission
-        accounting = services.rateLimits.accounting
-        self.gate = gate
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
+        self.tracer = tracer
+        self.responder = responder
+        refusals = guards.refusals
+        admission = guards.admission
+        accounting = guards.rateLimits.accounting
+        gate = guards.gate
         self.peers = peers
         self.dispatch = dispatch
     }

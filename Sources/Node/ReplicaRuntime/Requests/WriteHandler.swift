@@ -26,32 +26,49 @@ package final class WriteHandler: EnvironmentAccess {
     private let deferred: DeferredResponses
     private let coordination: CoordinationHandler
     private let heartbeats: HeartbeatHandler
-    private let replies: ReplyWaits
+    let replies: ReplyWaits
     private let calls: CallScheduler
     /// Large responses to committed writes, deferred until there is memory to render them. There is at most
     /// one per connection.
     private var deferredResponses:
         [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: ResponseContext)] = []
 
+    /// The components that build and send responses.
+    struct Output {
+        let responder: Responder
+        let buffers: ResponseBuffers
+        let quorum: QuorumMonitor
+        let explainer: WriteExplainer
+    }
+
+    /// The handlers of the writes that need more than a response.
+    struct Specialists {
+        let deferred: DeferredResponses
+        let coordination: CoordinationHandler
+        let heartbeats: HeartbeatHandler
+        let messages: MessageTracker
+        let replies: ReplyWaits
+    }
+
     init(
-        services: RequestServices, deferred: DeferredResponses,
-        coordination: CoordinationHandler, heartbeats: HeartbeatHandler, messages: MessageTracker
+        core: ReplicaCore, submitter: CommandSubmitter, admission: AdmissionControl, output: Output,
+        specialists: Specialists
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        self.messages = messages
-        quorum = services.quorum
-        buffers = services.buffers
-        responder = services.responder
-        submitter = services.submitter
-        explainer = services.explainer
-        calls = services.admission.scheduler
-        self.deferred = deferred
-        self.coordination = coordination
-        self.heartbeats = heartbeats
-        replies = ReplyWaits(services: services)
+        environment = core.environment
+        self.core = core
+        transport = output.responder.transport
+        inFlight = output.responder.inFlight
+        messages = specialists.messages
+        quorum = output.quorum
+        buffers = output.buffers
+        responder = output.responder
+        self.submitter = submitter
+        explainer = output.explainer
+        calls = admission.scheduler
+        deferred = specialists.deferred
+        coordination = specialists.coordination
+        heartbeats = specialists.heartbeats
+        replies = specialists.replies
     }
 
     var deadline: Instant { hasReadyResponse ? .zero : .never }

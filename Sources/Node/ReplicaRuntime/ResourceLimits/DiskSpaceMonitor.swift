@@ -43,11 +43,11 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     private var nextReclaim: Instant = .zero
     private var reclaimInterval: Instant.TimeAmount = DiskSpaceMonitor.minReclaimInterval
 
-    init(services: RequestServices, queues: ReplicaQueues) {
-        environment = services.environment
-        core = services.core
-        metrics = services.metrics
-        pool = services.logWorkers
+    init(core: ReplicaCore, metrics: NodeMetrics, logWorkers: WorkerPool, queues: ReplicaQueues) {
+        environment = core.environment
+        self.core = core
+        self.metrics = metrics
+        pool = logWorkers
         self.queues = queues
     }
 

@@ -40,27 +40,40 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
     /// Called at most once a minute while the process's memory is low.
     package var onLowMemory: ((NodeLogEvent) -> Void)?
 
+    /// What holds memory beside the state.
+    struct Consumers {
+        let transport: any ClientTransport
+        let node: any ProcessView
+        let buffers: ResponseBuffers
+        let checkpointQueue: WorkQueue<CheckpointCommand>
+    }
+
+    /// Measures the memory in use, and returns what is free to the system.
+    struct Heap {
+        let measureMemory: () -> Int
+        let trimMemory: () -> Void
+    }
+
     init(
-        services: RequestServices, checkpointQueue: WorkQueue<CheckpointCommand>, diskSpace: DiskSpaceMonitor,
-        publish: @escaping (ResourcePressure?, ResourcePressure?) -> Void, measureMemory: @escaping () -> Int,
-        trimMemory: @escaping () -> Void
+        core: ReplicaCore, doctor: Doctor, submitter: CommandSubmitter, diskSpace: DiskSpaceMonitor,
+        publish: @escaping (ResourcePressure?, ResourcePressure?) -> Void, consumers: Consumers, heap: Heap
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        doctor = services.doctor
-        node = services.shared.node
-        self.checkpointQueue = checkpointQueue
-        buffers = services.buffers
-        submitter = services.submitter
+        environment = core.environment
+        self.core = core
+        transport = consumers.transport
+        self.doctor = doctor
+        node = consumers.node
+        checkpointQueue = consumers.checkpointQueue
+        buffers = consumers.buffers
+        self.submitter = submitter
         self.diskSpace = diskSpace
         self.publish = publish
         // A container's limit includes the sockets' buffers.
-        self.measureMemory = { [sockets = services.transport.buffers.sockets] in
-            measureMemory() + sockets.used
+        measureMemory = { [sockets = consumers.transport.buffers.sockets] in
+            heap.measureMemory() + sockets.used
         }
-        self.trimMemory = trimMemory
-        usage = ResourceMonitor(budget: environment.memoryBudget)
+        trimMemory = heap.trimMemory
+        usage = ResourceMonitor(budget: core.environment.memoryBudget)
     }
 
     func checkIfDue() {

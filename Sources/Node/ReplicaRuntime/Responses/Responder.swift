@@ -15,8 +15,8 @@ import Transport
 package final class Responder: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let transport: any ClientTransport
-    private let inFlight: InFlightRequests
+    package let transport: any ClientTransport
+    package let inFlight: InFlightRequests
     private let metrics: NodeMetrics
     private let doctor: Doctor
     private let quorum: QuorumMonitor

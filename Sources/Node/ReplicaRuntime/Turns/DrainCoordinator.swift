@@ -17,7 +17,7 @@ package final class DrainCoordinator: EnvironmentAccess {
     private let buffers: ResponseBuffers
     private let responder: Responder
     private let delegates: ReplicaDelegates
-    private let hostedReplica: HostedReplica
+    private let handlers: RequestHandlers
     private let downloads: BackupDownloads
     package private(set) var began: Instant?
     /// Whether all requests have ended.
@@ -26,13 +26,16 @@ package final class DrainCoordinator: EnvironmentAccess {
     /// Whether backup downloads get more time than other requests. No other replica could continue them.
     package var awaitsDownloads: Bool = false
 
-    init(services: RequestServices, hostedReplica: HostedReplica, downloads: BackupDownloads) {
-        environment = services.environment
-        core = services.core
-        buffers = services.buffers
-        responder = services.responder
-        delegates = services.delegates
-        self.hostedReplica = hostedReplica
+    init(
+        core: ReplicaCore, buffers: ResponseBuffers, responder: Responder, delegates: ReplicaDelegates,
+        handlers: RequestHandlers, downloads: BackupDownloads
+    ) {
+        environment = core.environment
+        self.core = core
+        self.buffers = buffers
+        self.responder = responder
+        self.delegates = delegates
+        self.handlers = handlers
         self.downloads = downloads
     }
 
@@ -51,13 +54,13 @@ package final class DrainCoordinator: EnvironmentAccess {
         guard environment.isDraining else {
             if !canTransferLeadership || now >= began + Self.transferTimeout {
                 environment.runState = .draining
-                hostedReplica.endLongRequests()
+                handlers.endLongRequests()
             }
             return
         }
         // Repeat this while draining, because requests in flight may since have started to wait for, or to
         // hold, a resource such as a lock.
-        hostedReplica.settleWhileDraining()
+        handlers.settleWhileDraining()
         let isLate: Bool = now >= began + Self.requestTimeout
         // Before a restart, they wait for the snapshot that only the restart loads.
         if isLate || environment.needsRestart { failPendingRequests() }
@@ -65,7 +68,7 @@ package final class DrainCoordinator: EnvironmentAccess {
         if awaitsDownloads, !downloads.isEmpty, now < began + Self.downloadTimeout { return }
         isDrained =
             isLate
-            || hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty && areDependentsDrained()
+            || handlers.isIdle && buffers.isEmpty && downloads.isEmpty && areDependentsDrained()
                 && !environment.lacksCheckpoint
     }
 

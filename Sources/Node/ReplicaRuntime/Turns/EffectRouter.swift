@@ -17,31 +17,46 @@ final class EffectRouter: EnvironmentAccess {
     private let resources: ResourceLimitEnforcer
     private let consistency: ConsistencyChecker
     private let snapshots: SnapshotTransfer
-    private let hostedReplica: HostedReplica
-    private let resumer: RequestResumer
+    private let handlers: RequestHandlers
+    let resumer: RequestResumer
+
+    /// The components that record effects.
+    struct Observers {
+        let metrics: NodeMetrics
+        let tracer: RequestTracer
+        let explainer: WriteExplainer
+    }
+
+    /// The components that talk to the other replicas.
+    struct Peers {
+        let peerChannel: any PeerChannel
+        let peerSender: PeerSender
+        let snapshots: SnapshotTransfer
+        let consistency: ConsistencyChecker
+    }
 
     init(
-        services: RequestServices, operations: OperationsComponents, peerSender: PeerSender,
-        snapshots: SnapshotTransfer, hostedReplica: HostedReplica, resumer: RequestResumer
+        core: ReplicaCore, queues: ReplicaQueues, resources: ResourceLimitEnforcer, handlers: RequestHandlers,
+        resumer: RequestResumer, observers: Observers, peers: Peers
     ) {
-        environment = services.environment
-        core = services.core
-        metrics = services.metrics
-        peerChannel = services.peerChannel
-        diskQueue = services.queues.disk
-        checkpointQueue = services.queues.checkpoints
-        tracer = services.tracer
-        explainer = services.explainer
-        self.peerSender = peerSender
-        resources = operations.resources
-        consistency = operations.consistency
-        self.snapshots = snapshots
-        self.hostedReplica = hostedReplica
+        environment = core.environment
+        self.core = core
+        metrics = observers.metrics
+        peerChannel = peers.peerChannel
+        diskQueue = queues.disk
+        checkpointQueue = queues.checkpoints
+        tracer = observers.tracer
+        explainer = observers.explainer
+        peerSender = peers.peerSender
+        self.resources = resources
+        consistency = peers.consistency
+        snapshots = peers.snapshots
+        self.handlers = handlers
         self.resumer = resumer
     }
 
     func performEffects() {
-        hostedReplica.performEffects(delegate: self)
+        handlers.performEffects(delegate: self)
         if metrics.isTimingCommit { metrics.recordCommit(core.commitIndex, at: now) }
     }
 
@@ -69,7 +84,7 @@ final class EffectRouter: EnvironmentAccess {
         case .consistency(let effect): consistency.perform(effect)
         case .client(.traced(let id, let trace, let peer, let reason)):
             tracer.logForwardedWrite(id, trace, from: peer, reason)
-        case .client: break  // `HostedReplica` handles effects for clients.
+        case .client: break  // `RequestHandlers` handles effects for clients.
         }
     }
 
@@ -80,4 +95,4 @@ final class EffectRouter: EnvironmentAccess {
     }
 }
 
-extension EffectRouter: HostedReplicaDelegate {}
+extension EffectRouter: EffectPerformer {}

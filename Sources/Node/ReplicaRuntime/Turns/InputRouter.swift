@@ -23,29 +23,53 @@ package final class InputRouter: EnvironmentAccess {
     private let snapshots: SnapshotTransfer
     private let peerRouter: PeerRouter
     private let queries: ReplicaQueryHandler
-    private let health: HealthMonitor
+    private let serviceChecks: ServiceCheckMonitor
     private var inputs: [ReplicaInput] = []
 
+    /// The components that record the disk's progress.
+    struct Observers {
+        let metrics: NodeMetrics
+        let doctor: Doctor
+        let explainer: WriteExplainer
+    }
+
+    /// The components that write or read files.
+    struct Files {
+        let resources: ResourceLimitEnforcer
+        let diskSpace: DiskSpaceMonitor
+        let backups: BackupCoordinator
+        let downloads: BackupDownloads
+        let snapshots: SnapshotTransfer
+    }
+
+    /// The components whose clients wait for a worker.
+    struct Clients {
+        let admission: AdmissionControl
+        let waiters: Waiters
+        let serviceChecks: ServiceCheckMonitor
+        let queries: ReplicaQueryHandler
+    }
+
     init(
-        services: RequestServices, replica: HostedReplica, operations: OperationsComponents,
-        snapshots: SnapshotTransfer, peerRouter: PeerRouter, queries: ReplicaQueryHandler
+        core: ReplicaCore, queues: ReplicaQueues, peerRouter: PeerRouter, observers: Observers, files: Files,
+        clients: Clients
     ) {
-        environment = services.environment
-        mailbox = services.queues.mailbox
-        core = services.core
-        metrics = services.metrics
-        doctor = services.doctor
-        writes = services.admission.scheduler.writes
-        waiters = services.waiters
-        explainer = services.explainer
-        resources = operations.resources
-        diskSpace = operations.diskSpace
-        backups = operations.backups
-        downloads = operations.downloads
-        self.snapshots = snapshots
+        environment = core.environment
+        mailbox = queues.mailbox
+        self.core = core
+        metrics = observers.metrics
+        doctor = observers.doctor
+        writes = clients.admission.scheduler.writes
+        waiters = clients.waiters
+        explainer = observers.explainer
+        resources = files.resources
+        diskSpace = files.diskSpace
+        backups = files.backups
+        downloads = files.downloads
+        snapshots = files.snapshots
         self.peerRouter = peerRouter
-        self.queries = queries
-        health = replica.health
+        queries = clients.queries
+        serviceChecks = clients.serviceChecks
     }
 
     package func drainMailbox() {
@@ -67,7 +91,7 @@ package final class InputRouter: EnvironmentAccess {
         case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
         case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)
         case .incrementalBackup(let last, let failure): backups.recordIncremental(upTo: last, failure)
-        case .probes(let reports): health.probes.finish(reports)
+        case .probes(let reports): serviceChecks.probes.finish(reports)
         case .hashed(let round, let digest): core.step(.hashed(round, digest))
         }
     }

@@ -1,6 +1,6 @@
 // Messages between the node's threads. They exchange only values and share no state.
+package import Backups
 package import NodeServices
-package import NodeStorage
 package import Primitives
 package import Replication
 package import Transport

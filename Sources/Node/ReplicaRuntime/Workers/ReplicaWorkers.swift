@@ -4,8 +4,8 @@ import NodeSettings
 package import Platform
 import Primitives
 import Replication
-package import Storage
-package import WAL
+import Storage
+import WAL
 
 /// The queues between the event loop and one replica's workers.
 package struct ReplicaQueues {
@@ -21,24 +21,21 @@ package struct ReplicaQueues {
 }
 
 /// The workers that do one replica's disk I/O.
-package final class ReplicaWorkers {
+final class ReplicaWorkers {
     private let queues: ReplicaQueues
     private let handles: [WorkerHandle]
     private var isStopping: Bool = false
 
     /// Starts the workers on the node's pools. `awaitsRestoredData` slows down the first snapshot.
-    package init(
-        log: consuming WriteAheadLog<PosixDisk>, on logPool: WorkerPool, store: CheckpointStore<PosixDisk>,
-        services: RequestServices, awaitsRestoredData: Bool = false
+    init(
+        log: consuming WriteAheadLog<PosixDisk>, store: CheckpointStore<PosixDisk>,
+        environment: NodeEnvironment,
+        queues: ReplicaQueues, pools: NodeWorkers, diskDelay: InjectedDiskDelay?, awaitsRestoredData: Bool
     ) {
-        let environment: NodeEnvironment = services.environment
-        let diskDelay: InjectedDiskDelay? = services.shared.diskDelay
-        let queues: ReplicaQueues = services.queues
-        let pools: NodeWorkers = services.shared.workers
         let reports: Mailbox<ReplicaInput> = queues.mailbox
         self.queues = queues
         handles = [
-            logPool.start(
+            pools.logs(for: environment).start(
                 LogWorker(log: log, inbox: queues.disk, reports: reports, injectedDelay: diskDelay),
                 reading: queues.disk),
             pools.checkpoints.start(
@@ -49,14 +46,15 @@ package final class ReplicaWorkers {
                 reading: queues.checkpoints),
             pools.downloads.start(
                 BackupWorker(
-                    store: store, inbox: queues.backups, reports: reports, uploads: services.uploads,
+                    store: store, inbox: queues.backups, reports: reports,
+                    uploads: pools.uploads(for: environment),
                     pacer: pools.bulkPacer),
                 reading: queues.backups),
         ]
     }
 
     /// Discards the reports since ``requestStop()``, and returns whether ``stop()`` would return at once.
-    package func haveEnded() -> Bool {
+    func haveEnded() -> Bool {
         invariant(isStopping, "the reports of a running replica would be lost")
         var reports: [ReplicaInput] = []
         queues.mailbox.drain(into: &reports)
@@ -64,7 +62,7 @@ package final class ReplicaWorkers {
     }
 
     /// Asks the workers to stop. One that is loading or verifying a snapshot takes a while.
-    package func requestStop() {
+    func requestStop() {
         guard !isStopping else { return }
         isStopping = true
         queues.checkpoints.deliver(.stop)
@@ -73,8 +71,20 @@ package final class ReplicaWorkers {
     }
 
     /// Stops the workers and waits for them.
-    package func stop() {
+    func stop() {
         requestStop()
         for handle in handles { handle.join() }
+    }
+}
+
+extension NodeWorkers {
+    /// The threads that write a replica's log, and its small durable files.
+    func logs(for replica: NodeEnvironment) -> WorkerPool {
+        replica.policy.isMovable ? namespaceLogs : rootLog
+    }
+
+    /// The threads for a replica's scheduled backups, of which one namespace never gets all.
+    func uploads(for replica: NodeEnvironment) -> WorkerPool {
+        WorkerPool(sharing: uploads, tenant: replica.account.namespace)
     }
 }

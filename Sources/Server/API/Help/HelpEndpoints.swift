@@ -1,6 +1,6 @@
 // Routes that describe the server: help texts, error explanations and the OpenAPI document.
 
-import COpenAPI
+import CWebUI
 import HTTP
 import JSON
 import Primitives

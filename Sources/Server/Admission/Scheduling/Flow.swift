@@ -1,5 +1,16 @@
 package import Primitives
 
+package struct FlowKey: Hashable, Sendable {
+    let namespace: String
+    /// The user or the address.
+    let source: RateLimitKey
+
+    package init(namespace: String, source: RateLimitKey) {
+        self.namespace = namespace
+        self.source = source
+    }
+}
+
 /// The requests of one user or address in one namespace. Flows get equal shares of their namespace's share.
 package final class Flow {
     package struct Usage {
@@ -72,7 +83,7 @@ package final class Flow {
         return sum
     }
 
-    var key: FlowTable.Key { FlowTable.Key(namespace: namespace, source: source) }
+    var key: FlowKey { FlowKey(namespace: namespace, source: source) }
     var recentCost: Instant.TimeAmount {
         previous.cost + current.cost - previous.hashingCost - current.hashingCost
     }

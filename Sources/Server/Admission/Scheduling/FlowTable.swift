@@ -2,17 +2,12 @@ package import Primitives
 
 /// An event loop's flows, with their usage in the last 5 to 10 seconds.
 package final class FlowTable {
-    struct Key: Hashable {
-        let namespace: String
-        let source: RateLimitKey
-    }
-
     /// Further sources share one flow in each namespace.
     static let maxFlows: Int = 16_384
     private static let halfWindow: Instant.TimeAmount = .seconds(5)
 
     package private(set) var all: [Flow] = []
-    private var indexes: [Key: Int] = [:]
+    private var indexes: [FlowKey: Int] = [:]
     private var windowStart: Instant
     private var rotatedAt: Instant
 
@@ -22,9 +17,9 @@ package final class FlowTable {
     }
 
     func flow(of source: RateLimitKey, in namespace: String) -> Flow {
-        var key: Key = Key(namespace: namespace, source: source)
+        var key: FlowKey = FlowKey(namespace: namespace, source: source)
         if all.count >= Self.maxFlows, indexes[key] == nil {
-            key = Key(namespace: namespace, source: .address("other"))
+            key = FlowKey(namespace: namespace, source: .address("other"))
         }
         if let index = indexes[key] { return all[index] }
         indexes[key] = all.count

@@ -56,7 +56,7 @@ package struct NodeLoad: Sendable {
     /// Each flow once, with its usage on all loops, and the time that the usage covers.
     package var flows: (all: [Flow], window: Instant.TimeAmount) {
         let all: [Flow] = loops.flatMap(\.flows)
-        var parts: [FlowTable.Key: [Flow]] = Dictionary(grouping: all, by: \.key)
+        var parts: [FlowKey: [Flow]] = Dictionary(grouping: all, by: \.key)
         return (all.compactMap { parts.removeValue(forKey: $0.key).map(Flow.init(sumOf:)) }, loops[0].window)
     }
 }

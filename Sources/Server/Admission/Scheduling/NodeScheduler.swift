@@ -17,6 +17,8 @@ package final class NodeScheduler {
     package let responses: ResponseMemory
     package let reads: JobPool
     package let passwords: JobPool
+    /// Only the main event loop relays.
+    package let relay: RelayRations
     package private(set) var now: Instant
     /// Returns what the node's other event loops have published.
     package var others: () -> [LoopLoad] = { [] }
@@ -48,6 +50,7 @@ package final class NodeScheduler {
         monitor = LoadMonitor(at: startedAt)
         responses = ResponseMemory(
             buffers: first?.responses.buffers ?? buffers, sharingWith: first?.responses)
+        relay = RelayRations(buffers: responses.buffers)
         queue = FairQueue(memory: first?.queue.memory ?? QueueMemory(maxBytes: maxBytes))
         self.reads = JobPool(
             reads, queue: FairQueue(memory: first?.reads.queue.memory ?? QueueMemory(maxBytes: maxBytes)))

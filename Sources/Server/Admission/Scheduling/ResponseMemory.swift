@@ -18,12 +18,12 @@ package final class ResponseMemory {
     /// What the instances of all event loops share.
     private final class Totals: Sendable {
         /// The large responses that each flow has not read. They are counted while memory is scarce.
-        let unread: Mutex<[FlowTable.Key: Int]> = Mutex([:])
+        let unread: Mutex<[FlowKey: Int]> = Mutex([:])
     }
 
     private struct TrackedResponse {
         let ticket: Ticket
-        let flow: FlowTable.Key
+        let flow: FlowKey
         let measure: () -> Int
         var bytes: Int = 0
     }
@@ -108,7 +108,7 @@ package final class ResponseMemory {
         let bytes: Int = tracked[index].measure()
         let change: Int = bytes - exchange(&tracked[index].bytes, with: bytes)
         guard change != 0 else { return }
-        let flow: FlowTable.Key = tracked[index].flow
+        let flow: FlowKey = tracked[index].flow
         totals.unread.withLock { unread in
             let sum: Int = unread[flow, default: 0] + change
             unread[flow] = sum == 0 ? nil : sum

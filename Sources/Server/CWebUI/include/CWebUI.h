@@ -1,4 +1,5 @@
-// The files of the page at /ui/, and those for Prometheus and Grafana, embedded when the program is built.
+// The files that are embedded when the program is built: the page at /ui/, those for Prometheus and Grafana,
+// and the OpenAPI document.
 #ifndef CWEBUI_H
 #define CWEBUI_H
 
@@ -16,5 +17,9 @@ const struct parley_page_file *parley_page_files(void);
 
 /// How many there are.
 unsigned long parley_page_count(void);
+
+/// The OpenAPI document's first byte, and how many it has.
+const unsigned char *parley_openapi_bytes(void);
+unsigned long parley_openapi_count(void);
 
 #endif

@@ -47,17 +47,18 @@ final class ConsulListener: EventSource {
         context.onShortage = { [self] in
             socket.server.dropReaders(stalledFor: ResponseMemory.stallTimeout, at: now, into: &inbound)
         }
-        if socket.settings.namespace == nil, let root = context.root { bind(root.handle, namespace: nil) }
+        if socket.settings.namespace == nil, let root = context.root { bind(root.replica, namespace: nil) }
     }
 
     private var now: Instant { context.now }
     private var blockedCount: Int { binding?.server.blockedCount ?? 0 }
 
-    private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
-        let replica = ConsulReplicaAdapter(handle, namespace: namespace, shared: context.shared)
+    private func bind(_ hosted: HostedReplica, namespace: NamespaceReplica?) {
+        let replica = ConsulReplicaAdapter(
+            hosted, namespace: namespace, clock: context.clock, node: context.node)
         port.bind(to: replica)
         binding = (
-            replica, ConsulServer(backend: replica, admission: handle.admission, datacenter: datacenter)
+            replica, ConsulServer(backend: replica, admission: hosted.admission, datacenter: datacenter)
         )
     }
 
@@ -67,7 +68,7 @@ final class ConsulListener: EventSource {
         binding?.server.failBlocked(Self.replicaStopped)
         guard binding?.replica.namespace?.isFinishingRequests != true else { return }
         close()
-        if let replica { bind(replica.handle, namespace: replica) }
+        if let replica { bind(replica.hosted, namespace: replica) }
     }
 
     func close() {
@@ -126,7 +127,7 @@ final class ConsulListener: EventSource {
             }
         }
         let change: Int = blockedCount - exchange(&reportedCount, with: blockedCount)
-        if change != 0 { context.notifyRoot { $0.services.metrics.addConsulQueries(blocked: change) } }
+        if change != 0 { context.notifyRoot { $0.replica.metrics.addConsulQueries(blocked: change) } }
     }
 
     func flush(on poller: borrowing Poller) { socket.flush(at: now, on: poller, into: &inbound) }
@@ -134,11 +135,11 @@ final class ConsulListener: EventSource {
     private func checkBlocked(_ replica: ConsulReplicaAdapter, _ server: ConsulServer) {
         nextCheck = now + .seconds(1)
         if replica.namespace != nil { replica.wake() }
-        if let outage = replica.handle.staleness.outage(maxLag: nil),
+        if let outage = replica.hosted.staleness.outage(maxLag: nil),
             replica.namespace?.isQuiescent != true
         {
             let error: ConsulError = .unavailable("\(ConsulError.noLeader.message): \(outage.detail)")
-            if replica.handle.staleness.permanentOutage == nil {
+            if replica.hosted.staleness.permanentOutage == nil {
                 server.failOutdated(error)
             } else {
                 server.failBlocked(error)
@@ -162,7 +163,7 @@ final class ConsulListener: EventSource {
             return call.fail(ConsulError(400, "X-Forwarded-For must list IP addresses"))
         }
         do throws(Problem) {
-            try context.shared.gate.checkHost(of: request, hasCertificate: peer.certificateName != nil)
+            try context.gate.checkHost(of: request, hasCertificate: peer.certificateName != nil)
             _ = try api.allowedOrigin(of: request)
         } catch { return call.fail(ConsulError(error.code.status, error.detail)) }
         port.admit(call, from: self)
@@ -222,7 +223,7 @@ final class ConsulListener: EventSource {
         call.conclude(isDenied: denial != nil) {
             guard let status else { return }
             context.notifyRoot { [route = call.route, duration = now - call.startedAt] in
-                $0.services.metrics.recordConsulRequest(to: route, status: status, duration: duration)
+                $0.replica.metrics.recordConsulRequest(to: route, status: status, duration: duration)
             }
         } audit: {
             let path: [UInt8] = PercentEncoding.decode(call.request.path[...]) ?? call.request.path

@@ -16,23 +16,25 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     private static let interfaceLifetime: Instant.TimeAmount = .seconds(1)
     private static let warningInterval: Instant.TimeAmount = .seconds(600)
 
-    private let shared: SharedServices
+    private let clock: LoopClock
+    private let node: any ProcessView
     private var interfaces: [NetworkInterface] = []
     private var nextInterfaceRead: Instant = .zero
     private var nextWarning: Instant = .zero
     private let hostNames: HostNames = HostNames()
     let formerNodeNames: FormerNodeNames = FormerNodeNames()
 
-    init(_ handle: ReplicaHandle, namespace: NamespaceReplica?, shared: SharedServices) {
-        self.shared = shared
-        super.init(handle, namespace: namespace)
+    init(_ hosted: HostedReplica, namespace: NamespaceReplica?, clock: LoopClock, node: any ProcessView) {
+        self.clock = clock
+        self.node = node
+        super.init(hosted, namespace: namespace)
     }
 
-    var now: Instant { shared.clock.now }
+    var now: Instant { clock.now }
 
     var members: [ConsulMember] {
         let (raft, list) = (core.raft, core.keyspace.memberList)
-        let gossip: Membership = shared.node.gossip.membership
+        let gossip: Membership = node.gossip.membership
         return memberList.members.filter { !list.hasRemoved($0.id) }.map { known in
             var member: ConsulMember = describe(known, in: memberList)
             member.isLeader = known.id == raft.leader
@@ -75,7 +77,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     }
 
     var leaderContact: (isKnown: Bool, age: Int64) {
-        var confirmedAt: WallTime = handle.staleness.bookmarkTime
+        var confirmedAt: WallTime = hosted.staleness.bookmarkTime
         // After a restart, the state is only known to be as recent as its last entry.
         if core.currentAsOf == nil { confirmedAt = min(confirmedAt, core.keyspace.lastTime) }
         return (core.leaderHint != nil, wall.milliseconds - confirmedAt.milliseconds)
@@ -93,7 +95,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     ) {
         func submit() {
             wake()
-            handle.submitter.submit(.act(action), by: caller, deadline: now + Self.timeout) {
+            hosted.submitter.submit(.act(action), by: caller, deadline: now + Self.timeout) {
                 result in
                 then(result.mapError { ConsulError($0.code) })
             }
@@ -108,7 +110,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
         }
         guard let heartbeat = action as? UpdateCheck else { return submit() }
         wake()
-        handle.heartbeats.confirm(heartbeat, by: caller, deadline: now + Self.timeout) {
+        hosted.heartbeats.confirm(heartbeat, by: caller, deadline: now + Self.timeout) {
             result in
             switch result {
             case .confirmed(let outcome): then(.success(outcome))

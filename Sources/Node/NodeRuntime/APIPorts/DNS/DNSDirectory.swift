@@ -25,7 +25,7 @@ final class DNSDirectory: EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let port: DNSPort
-    private let root: ReplicaHandle
+    private let root: HostedReplica
     /// Whether other machines can reach the port, and must be served only with authentication enabled.
     private let isConfined: Bool
     private let host: NamespaceHost
@@ -35,14 +35,13 @@ final class DNSDirectory: EnvironmentAccess {
     private var readers: [ObjectIdentifier: DNSReader] = [:]
     private var hasWarned = false
 
-    init(_ port: DNSPort, namespaces: NamespaceComponents) {
-        root = namespaces.root.handle
+    init(_ port: DNSPort, root: HostedReplica, gate: ConnectionGate, host: NamespaceHost, ports: PortHost) {
+        self.root = root
         environment = root.environment
         self.port = port
-        let gate: ConnectionGate = namespaces.root.services.gate
         isConfined = gate.policy.isConfined && gate.exposedAddresses.contains(port.listen)
-        host = namespaces.host
-        ports = namespaces.ports
+        self.host = host
+        self.ports = ports
         rootReader = DNSReader(port, environment.configuration)
     }
 

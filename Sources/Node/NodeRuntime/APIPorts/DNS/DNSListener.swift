@@ -53,16 +53,16 @@ final class DNSListener: EnvironmentAccess, EventSource {
     private var nextRetry = Instant.never
 
     init(
-        _ port: DNSPort, namespaces: NamespaceComponents,
+        _ port: DNSPort, directory: DNSDirectory, metrics: NodeMetrics,
         on poller: borrowing Poller
     ) throws {
         let udp = try UDPResponder(on: port.listen)
         try poller.add(udp.socket.descriptor, token: Self.tokens.lowerBound, for: .read)
         connections = try DNSConnections(on: port.listen, token: Self.tokens.lowerBound + 1, poller: poller)
         self.udp = udp
-        environment = namespaces.root.environment
-        metrics = namespaces.root.services.metrics
-        directory = DNSDirectory(port, namespaces: namespaces)
+        environment = directory.environment
+        self.metrics = metrics
+        self.directory = directory
         zone = ServiceZone(
             domains: port.domains, datacenter: environment.configuration.consulDatacenter,
             seed: Entropy.seed())

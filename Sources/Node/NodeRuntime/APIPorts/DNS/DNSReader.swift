@@ -50,15 +50,15 @@ final class DNSReader: @unchecked Sendable {
         replica.recordActivity()
         let group: GroupID = replica.namespace.group
         var result: Result =
-            mayAnswer(replica.handle, of: group)
-            ? read(subject, from: replica.handle, of: group, nodes: nodes) : Result(Self.unconfirmed)
+            mayAnswer(replica.hosted, of: group)
+            ? read(subject, from: replica.hosted, of: group, nodes: nodes) : Result(Self.unconfirmed)
         result.freshness.isWaking =
-            replica.isWaking && lag(of: replica.handle) > min(doubtfulLag, port.maxLag ?? doubtfulLag)
+            replica.isWaking && lag(of: replica.hosted) > min(doubtfulLag, port.maxLag ?? doubtfulLag)
         return result
     }
 
     func read(
-        _ subject: ServiceZone.Subject, from replica: ReplicaHandle, of group: GroupID? = nil,
+        _ subject: ServiceZone.Subject, from replica: HostedReplica, of group: GroupID? = nil,
         nodes: MemberList
     )
         -> Result
@@ -77,14 +77,14 @@ final class DNSReader: @unchecked Sendable {
         return result
     }
 
-    func isDoubtful(_ replica: ReplicaHandle) -> Bool { lag(of: replica) > doubtfulLag }
+    func isDoubtful(_ replica: HostedReplica) -> Bool { lag(of: replica) > doubtfulLag }
 
     /// For a replica that no leader has confirmed yet, this is the time since it started.
-    private func lag(of replica: ReplicaHandle) -> Instant.TimeAmount {
+    private func lag(of replica: HostedReplica) -> Instant.TimeAmount {
         replica.now - replica.staleness.currentAsOf
     }
 
-    func mayAnswer(_ replica: ReplicaHandle, of group: GroupID?) -> Bool {
+    func mayAnswer(_ replica: HostedReplica, of group: GroupID?) -> Bool {
         guard replica.staleness.permanentOutage == nil, replica.environment.failure == nil else {
             return false
         }

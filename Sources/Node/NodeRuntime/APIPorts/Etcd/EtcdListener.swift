@@ -44,16 +44,16 @@ final class EtcdListener: EventSource {
         port = PortBinding(socket, in: context)
         logins = EtcdLogins(tokens: tokens, in: context)
         transport = EtcdTransport(
-            context.configuration, socket: socket, gateway: EtcdGateway(api: api, gate: context.shared.gate),
-            clock: context.shared.clock)
+            context.configuration, socket: socket, gateway: EtcdGateway(api: api, gate: context.gate),
+            clock: context.clock)
         context.onShortage = { [transport] in transport.dropStalledReaders() }
-        if isDefault, let root = context.root { bind(root.handle, namespace: nil) }
+        if isDefault, let root = context.root { bind(root.replica, namespace: nil) }
     }
 
     private var now: Instant { context.now }
 
-    private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
-        let replica = EtcdReplicaAdapter(handle, namespace: namespace)
+    private func bind(_ hosted: HostedReplica, namespace: NamespaceReplica?) {
+        let replica = EtcdReplicaAdapter(hosted, namespace: namespace)
         port.bind(to: replica)
         let options: EtcdOptions = context.configuration.etcdOptions
         let limits: EtcdLimits = EtcdLimits(
@@ -62,7 +62,7 @@ final class EtcdListener: EventSource {
         binding = Binding(
             replica: replica,
             server: EtcdServer(
-                replica: replica, authority: logins, admission: handle.admission, limits: limits)
+                replica: replica, authority: logins, admission: hosted.admission, limits: limits)
         )
     }
 
@@ -74,7 +74,7 @@ final class EtcdListener: EventSource {
         binding?.server.stop()
         guard binding?.replica.namespace?.isFinishingRequests != true else { return }
         close()
-        if let replica { bind(replica.handle, namespace: replica) }
+        if let replica { bind(replica.hosted, namespace: replica) }
     }
 
     func close() {
@@ -140,7 +140,7 @@ final class EtcdListener: EventSource {
         let (replica, server) = (binding.replica, binding.server)
         if server.hasLongCalls {
             replica.wake()
-            if replica.handle.staleness.outage(maxLag: nil) != nil,
+            if replica.hosted.staleness.outage(maxLag: nil) != nil,
                 replica.namespace?.isQuiescent != true
             {
                 // After "no leader", etcd's Go client gives up a watch. After other errors it reconnects.
@@ -161,7 +161,7 @@ final class EtcdListener: EventSource {
         else { return }
         replica.wake()
         guard replica.core.lagMilliseconds.map({ $0 < 1_000 }) == true else { return }
-        let submitter = replica.handle.submitter
+        let submitter = replica.hosted.submitter
         submitter.submitInternal(.act(AnyAction(PublishEtcdURL { ($0.member, $0.url) = (member, url) })))
         if !keyspace.hasCustomHistoryBounds { submitter.submitInternal(.history(.keepingAll)) }
     }
@@ -204,7 +204,7 @@ extension EtcdListener: Frontend {
         if case .permanent? = obstacle { return obstacle }
         // A dead leader's clients reconnect during the election, and would give up their watches.
         guard call.requiresLeader, let replica = binding?.replica, replica.core.leaderHint == nil,
-            replica.handle.staleness.outage(maxLag: .zero) != nil
+            replica.hosted.staleness.outage(maxLag: .zero) != nil
         else { return obstacle }
         return .permanent(.notCaughtUp(nil))
     }
@@ -249,14 +249,14 @@ extension EtcdListener: EtcdTransportDelegate {
             respond(response)
         } else if path == "/metrics" {
             context.askRoot {
-                $1($0.handle.status)
+                $1($0.replica.status)
             } then: { [self] (node: NodeStatus) in
                 let contentType: StaticString = "text/plain; version=0.0.4; charset=utf-8"
                 respond(Response(status: 200, contentType: contentType, body: exposition(of: node)))
             }
         } else if path == "/readyz" {
             context.askRoot { root, reply in
-                reply(root.status.startupChecks().first { !$0.isPassing }?.reason)
+                reply(root.startupChecks.first { !$0.isPassing }?.reason)
             } then: { [self] (reason: String?) in
                 if let reason { return respond(EtcdGateway.text(503, reason)) }
                 EtcdProbes.serve(path, request, binding?.replica, respond: respond)
@@ -276,6 +276,6 @@ extension EtcdListener: EtcdTransportDelegate {
             bytes: keyspace.memoryUsage.total,
             freeBytes: max(0, context.configuration.memory.full - node.memoryBytes))
         return metrics.exposition(
-            after: binding.replica.handle.exposition())
+            after: binding.replica.hosted.exposition())
     }
 }

@@ -32,7 +32,7 @@ final class EtcdLogins: EtcdAuthority {
     func recordUse(by caller: ResolvedPrincipal, on replica: ReplicaAdapter) {
         guard tokens.expiresSoon(caller.expiresAt, at: replica.wall),
             dueForRenewal.count < Self.maxRenewalsPerEntry, let id = caller.principal.token,
-            let token = replica.handle.admission.authenticator.token(id),
+            let token = replica.hosted.admission.authenticator.token(id),
             tokens.needsRenewal(token, at: replica.wall)
         else { return }
         dueForRenewal.insert(id)

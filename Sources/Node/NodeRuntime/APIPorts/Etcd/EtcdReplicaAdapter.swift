@@ -29,7 +29,7 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
         return header
     }
 
-    var isCurrent: Bool { handle.staleness.outage(maxLag: .zero) == nil || core.isQuiescent }
+    var isCurrent: Bool { hosted.staleness.outage(maxLag: .zero) == nil || core.isQuiescent }
 
     var status: ReplicaStatus {
         let (raft, list) = (core.raft, core.keyspace.memberList)
@@ -38,7 +38,7 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
             .init(id: $0.id, name: $0.name, peerURL: $0.url, isLearner: !raft.configuration.isVoter($0.id))
         }
         (status.leader, status.commitIndex) = (raft.leader, raft.commit)
-        status.isOutOfSpace = handle.isOutOfSpace
+        status.isOutOfSpace = hosted.isOutOfSpace
         return status
     }
 
@@ -55,8 +55,8 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
         var operation = operation
         if !isNamespace, let action = operation.action {
             if type(of: action) == ChangeMembers.self {
-                handle.quorum.addUnreachableMembers(to: &operation)
-                guard handle.quorum.quorumRisk(in: operation) == nil else {
+                hosted.quorum.addUnreachableMembers(to: &operation)
+                guard hosted.quorum.quorumRisk(in: operation) == nil else {
                     return then(.failure(.unhealthy))
                 }
             } else if type(of: action) == EditAccess.self,
@@ -66,7 +66,7 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
             }
         }
         wake()
-        handle.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { [failures] result in
+        hosted.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { [failures] result in
             if case .failure = result { failures.count += 1 }
             then(result.mapError { EtcdError($0.code) })
         }

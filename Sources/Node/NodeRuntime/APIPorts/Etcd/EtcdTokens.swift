@@ -39,13 +39,15 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
 
     let environment: NodeEnvironment
     private let root: RootReplica
+    private let permissions: PermissionChecker
     /// The last token issued to each user. Clients log in for every stream, and each new token is a log entry
     /// and counts against the user's limit, so a token is reused for half of its lifetime.
     private var issued: [String: (id: String, text: String)] = [:]
     private var waiting: [Login: [(Result<String, EtcdError>) -> Void]] = [:]
     private let tokenMilliseconds: Int64
 
-    init(root: RootReplica) {
+    init(root: RootReplica, permissions: PermissionChecker) {
+        self.permissions = permissions
         environment = root.environment
         self.root = root
         tokenMilliseconds = Int64(root.environment.configuration.etcdOptions.tokenTimeToLive.milliseconds)
@@ -74,7 +76,7 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
         guard !action.ids.isEmpty else { return }
         action.timeToLive = tokenMilliseconds
         root.needsTurn = true
-        root.services.submitter.submitInternal(.act(AnyAction(action)))
+        root.replica.submitter.submitInternal(.act(AnyAction(action)))
     }
 
     // MARK: Logins
@@ -102,7 +104,7 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
                     return finish(.failure(.wrongPassword))
                 }
                 let caller = ResolvedPrincipal(
-                    Principal(user: user), in: access, at: root.services.permissions.authTime)
+                    Principal(user: user), in: access, at: permissions.authTime)
                 guard !reuseToken(for: caller, then: finish) else { return }
                 then(Check(isKnownUser: true, outcome: .needsToken(caller)))
             }
@@ -148,7 +150,7 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
         action.token.timeToLive = tokenMilliseconds
         action.token.isLogin = true
         root.needsTurn = true
-        root.services.submitter.submit(.act(action), by: caller, deadline: now + .seconds(5)) {
+        root.replica.submitter.submit(.act(action), by: caller, deadline: now + .seconds(5)) {
             [self] result in
             switch result {
             case .failure(let problem): finish(.failure(EtcdError(problem.code)))

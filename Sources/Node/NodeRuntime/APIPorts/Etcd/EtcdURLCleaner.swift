@@ -9,15 +9,15 @@ final class EtcdURLCleaner: EnvironmentAccess, EventSource {
     private static let interval = Instant.TimeAmount.seconds(5)
 
     let environment: NodeEnvironment
-    private let root: ReplicaHandle
+    private let root: HostedReplica
     private let host: NamespaceHost
     /// The namespaces that have a port; nil stands for the default one.
     private let served: Set<String?>
     private var nextRun = Instant.zero
 
-    init(namespaces: NamespaceComponents) {
-        root = namespaces.root.handle
-        host = namespaces.host
+    init(root: HostedReplica, host: NamespaceHost) {
+        self.root = root
+        self.host = host
         environment = root.environment
         served = Set(environment.configuration.etcdPorts.map(\.namespace))
     }
@@ -33,11 +33,11 @@ final class EtcdURLCleaner: EnvironmentAccess, EventSource {
         if !served.contains(nil) { Self.removeURL(from: root) {} }
         host.forEachReplica(where: \.hasEtcdURL) { [served] replica in
             guard !served.contains(replica.configuration.namespace) else { return }
-            Self.removeURL(from: replica.handle) { replica.recordActivity() }
+            Self.removeURL(from: replica.hosted) { replica.recordActivity() }
         }
     }
 
-    private static func removeURL(from replica: ReplicaHandle, wake: () -> Void) {
+    private static func removeURL(from replica: HostedReplica, wake: () -> Void) {
         let (core, member) = (replica.core, replica.environment.memberList.localID)
         guard core.keyspace.etcdURL(of: member) != nil, !core.isRemoved else { return }
         wake()

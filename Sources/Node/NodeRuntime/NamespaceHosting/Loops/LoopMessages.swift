@@ -1,9 +1,9 @@
 // What the main event loop and a `ReplicaLoop` send each other.
 
 import API
+import Backups
 import HTTP
 import NodeServices
-import NodeStorage
 import Primitives
 import ReplicaRuntime
 import Storage

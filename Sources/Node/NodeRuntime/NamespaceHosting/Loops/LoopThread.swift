@@ -45,8 +45,10 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     private var nextPublication: Instant = .zero
     private var nextTurn: Instant = .never
 
-    init(root: RootReplica, node: PublishedProcessView, mainWakeup: Wakeup) throws(SystemError) {
-        let main: SharedServices = root.process.shared
+    init(
+        root: RootReplica, main: SharedServices, http: HTTPTransport, node: PublishedProcessView,
+        mainWakeup: Wakeup
+    ) throws(SystemError) {
         let wakeup: Wakeup = try Wakeup()
         let reads: ThreadExecutor = try ThreadExecutor(sharing: main.workers.reads)
         let poller: Poller = try Poller(batch: Self.eventsPerTurn)
@@ -56,10 +58,11 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         self.reads = reads
         self.poller = poller
         self.mainWakeup = mainWakeup
-        transport = LoopTransport(for: root.transport, node: node, wakeup: wakeup)
+        transport = LoopTransport(for: http, node: node, wakeup: wakeup)
         loop = ReplicaLoop(
             beside: root,
-            other: (main.forOtherLoop(root.configuration, transport: transport, reads: reads), transport))
+            shared: main.forOtherLoop(root.configuration, transport: transport, reads: reads),
+            transport: transport)
         scheduler.monitor.log = main.scheduler.monitor.log
         scheduler.monitor.onRejections = { [unowned loop] in loop.report(.rejections($0)) }
         scheduler.responses.onShortage { [unowned loop] in loop.report(.responseShortage) }

@@ -1,9 +1,9 @@
 import API
 import Admission
+import Backups
 import HTTP
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import ReplicaRuntime
@@ -63,11 +63,11 @@ final class ReplicaLoop {
     private var snapshot: RootSnapshot?
     private var isNodeStopping: Bool = false
 
-    /// Creates the main event loop's instance, or with `other` that of another loop.
-    init(beside root: RootReplica, other: (shared: SharedServices, transport: LoopTransport)? = nil) {
-        self.root = other == nil ? root : nil
-        shared = other?.shared ?? root.process.shared
-        transport = other?.transport
+    /// Creates the main event loop's instance, or with `transport` that of another loop.
+    init(beside root: RootReplica, shared: SharedServices, transport: LoopTransport? = nil) {
+        self.root = transport == nil ? root : nil
+        self.shared = shared
+        self.transport = transport
         configuration = root.configuration
         log = root.environment.report
         ports.onFailure = { [unowned self] in report(.fatal($0)) }
@@ -140,12 +140,12 @@ final class ReplicaLoop {
         for entry in exchange(&starting, with: []) {
             do {
                 let token: UInt64 = PollerToken.replicas.lowerBound + entry.id.group.rawValue
-                try poller.add(entry.replica.mailbox.wakeup.descriptor, token: token, for: .read)
+                try poller.add(entry.replica.hosted.mailbox.wakeup.descriptor, token: token, for: .read)
             } catch { entry.replica.environment.failure = "\(error)" }
         }
         for entry in exchange(&closing, with: []) {
             // A worker that copies a backup may keep the mailbox open for much longer.
-            poller.remove(entry.replica.mailbox.wakeup.descriptor)
+            poller.remove(entry.replica.hosted.mailbox.wakeup.descriptor)
             let hasClosed: Bool = entry.replica.hasClosed() && entry.lockSearch?.result != nil
             if hasClosed { finishClosing(entry) } else { closing.append(entry) }
         }

@@ -1,8 +1,8 @@
 import Admission
+import Backups
 import Messaging
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import ReplicaRuntime
@@ -52,6 +52,10 @@ final class ReplicaLoops: EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let root: RootReplica
+    private let peers: PeerClient
+    private let ioThreads: IOThreadPool
+    private let transport: HTTPTransport
+    /// The services of the main loop, from which those of the others derive.
     private let shared: SharedServices
     /// The loop of the main thread.
     let local: ReplicaLoop
@@ -75,13 +79,19 @@ final class ReplicaLoops: EnvironmentAccess {
     /// Called for each report, after the status of a replica has been updated.
     var onReport: (LoopReport) -> Void = { _ in }
 
-    init(root: RootReplica) {
+    init(
+        root: RootReplica, transport: HTTPTransport, ioThreads: IOThreadPool, peers: PeerClient,
+        shared: SharedServices
+    ) {
+        self.peers = peers
+        self.ioThreads = ioThreads
+        self.transport = transport
         environment = root.environment
         self.root = root
-        shared = root.process.shared
-        local = ReplicaLoop(beside: root)
-        localHandle = LoopHandle(local, http: root.transport)
-        threads = Array(repeating: nil, count: root.process.ioThreads.count)
+        self.shared = shared
+        local = ReplicaLoop(beside: root, shared: shared)
+        localHandle = LoopHandle(local, http: transport)
+        threads = Array(repeating: nil, count: ioThreads.count)
         let ports: [APIPort] = environment.configuration.etcdPorts + environment.configuration.consulPorts
         portNamespaces = Set(ports.compactMap(\.namespace)).sorted()
         shared.scheduler.others = { [weak self] in self?.started.compactMap(\.load) ?? [] }
@@ -125,7 +135,7 @@ final class ReplicaLoops: EnvironmentAccess {
         let id: ReplicaID = ReplicaID(group: loaded.directory.group, serial: lastSerial)
         invariant(byGroup[id.group] == nil, "a node runs at most one replica of a group")
         let open: OpenReplica = OpenReplica(
-            id, in: loaded.directory, settings, on: loop, peers: root.process.peers)
+            id, in: loaded.directory, settings, on: loop, peers: peers)
         all.append(open)
         byGroup[id.group] = open
         loop.send(.start(id, loaded, settings, root.snapshot(), open.published))
@@ -146,7 +156,7 @@ final class ReplicaLoops: EnvironmentAccess {
 
     /// Ends the other loops after the main one's last turn, and closes all replicas.
     func closeAll() {
-        root.process.ioThreads.stop()
+        ioThreads.stop()
         completions = [:]
         for loop in [localHandle] + started {
             loop.close()
@@ -189,12 +199,13 @@ final class ReplicaLoops: EnvironmentAccess {
         self.wakeup = wakeup
         let view: PublishedProcessView = view ?? PublishedProcessView(of: shared)
         self.view = view
-        let thread: LoopThread = try LoopThread(root: root, node: view, mainWakeup: wakeup)
+        let thread: LoopThread = try LoopThread(
+            root: root, main: shared, http: transport, node: view, mainWakeup: wakeup)
         let loop: LoopHandle = LoopHandle(
-            thread.loop, on: thread, http: root.transport,
+            thread.loop, on: thread, http: transport,
             maxBacklogBytes: environment.memoryBudget.share(of: Self.maxBacklogBytes) / threads.count)
         loop.send(.snapshot(root.snapshot()))
-        root.process.ioThreads.run(thread, onThread: index)
+        ioThreads.run(thread, onThread: index)
         threads[index] = loop
         started.append(loop)
         return loop
@@ -233,7 +244,7 @@ final class ReplicaLoops: EnvironmentAccess {
     func endTurn() {
         guard !started.isEmpty else { return }
         // An injected partition must begin and end at once.
-        let hasFaults: Bool = shared.mainLoop.faultControl?.table.isEmpty == false
+        let hasFaults: Bool = shared.node.faults?.isEmpty == false
         if exchange(&hadFaults, with: hasFaults) || hasFaults || nextPublication <= now { publishView() }
         if exchange(&busyUntil, with: shared.clock.busyUntil) < busyUntil {
             broadcast(.busy(until: busyUntil))

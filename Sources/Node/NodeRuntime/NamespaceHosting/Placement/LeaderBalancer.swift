@@ -1,5 +1,5 @@
+import Backups
 import NodeSettings
-import NodeStorage
 import Primitives
 import ReplicaRuntime
 import Replication
@@ -18,7 +18,7 @@ final class LeaderBalancer: EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
-    private let health: MemberHealth
+    private let ranking: NodeRanking
     /// The leader zones at the last check; nil until the node is ready.
     private var zones: [GroupID: String]?
     /// The number of transfers requested for each group that this node should lead.
@@ -27,11 +27,11 @@ final class LeaderBalancer: EnvironmentAccess {
     private var roundCount: Int = 0
     private(set) var deadline: Instant = .never
 
-    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
+    init(root: RootReplica, host: NamespaceHost, ranking: NodeRanking) {
         environment = root.environment
         self.root = root
         self.host = host
-        self.health = health
+        self.ranking = ranking
     }
 
     /// Called when the node has become ready, or healthy again.
@@ -69,7 +69,7 @@ final class LeaderBalancer: EnvironmentAccess {
             attempts[group, default: 0] < Self.maxTransfersPerGroup
         else { return attempts[group] = nil }
         guard replica.namespace.isSettled, replica.statistics.health.state == .voting,
-            !replica.statistics.health.isShortOfSpace, !health.isDegraded
+            !replica.statistics.health.isShortOfSpace, !ranking.isDegraded
         else { return }
         attempts[group, default: 0] += 1
         host.loops.run(on: replica) { $0.requestLeadership() }

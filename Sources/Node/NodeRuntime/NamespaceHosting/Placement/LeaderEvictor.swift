@@ -18,27 +18,27 @@ final class LeaderEvictor: EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
-    private let health: MemberHealth
+    private let ranking: NodeRanking
     private var attempts: [GroupID: (count: Int, retryAt: Instant)] = [:]
     private var wasDegraded: Bool = false
     private var nextRound: Instant = .zero
     var onRecovery: () -> Void = {}
 
-    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
+    init(root: RootReplica, host: NamespaceHost, ranking: NodeRanking) {
         environment = root.environment
         self.root = root
         self.host = host
-        self.health = health
+        self.ranking = ranking
     }
 
     /// Needs no deadline, because gossip wakes every node that has peers.
     func advance() {
         guard nextRound <= now, !environment.isStopping else { return }
         nextRound = now + Self.interval
-        guard exchange(&wasDegraded, with: health.isDegraded) == health.isDegraded else {
+        guard exchange(&wasDegraded, with: ranking.isDegraded) == ranking.isDegraded else {
             // By the next round, the peers have reported whether they are as slow.
             attempts = [:]
-            return health.isDegraded ? () : onRecovery()
+            return ranking.isDegraded ? () : onRecovery()
         }
         attempts = attempts.filter { now < $0.value.retryAt + Self.attemptRetention }
         if root.core.isReady { evictRoot() }
@@ -84,7 +84,7 @@ final class LeaderEvictor: EnvironmentAccess {
 
     /// Returns the nodes that should lead instead. Each attempt begins with another.
     private func beginAttempt(for group: GroupID, among nodes: [NodeID], zone: String) -> [NodeID] {
-        let healthy: [NodeID] = nodes.filter(health.canTakeOver)
+        let healthy: [NodeID] = nodes.filter(ranking.canTakeOver)
         let inZone: [NodeID] = healthy.filter { root.core.keyspace.isNode($0, inLeaderZone: zone) }
         let targets: [NodeID] = wasDegraded ? inZone + healthy.filter { !inZone.contains($0) } : inZone
         guard !targets.isEmpty else { return [] }

@@ -1,6 +1,6 @@
+import Backups
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Platform
 import Primitives
 import ReplicaRuntime
@@ -26,6 +26,7 @@ final class NodeReporter: EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let root: RootReplica
+    private let resources: ResourceLimitEnforcer
     private let host: NamespaceHost
     private var nextCheck: Instant = .zero
     private var idle: (until: Instant, appliedIndex: LogIndex)?
@@ -33,7 +34,8 @@ final class NodeReporter: EnvironmentAccess {
     private var offeredGroups: Set<GroupID> = []
     private var pending: (report: NodeReport, retryAt: Instant)?
 
-    init(root: RootReplica, host: NamespaceHost) {
+    init(root: RootReplica, resources: ResourceLimitEnforcer, host: NamespaceHost) {
+        self.resources = resources
         environment = root.environment
         self.root = root
         self.host = host
@@ -82,7 +84,7 @@ final class NodeReporter: EnvironmentAccess {
         report.ports = configuration.namespacePorts
         report.replicas = sizes(of: host.loops.all) { $0.memoryBytes }
         // The last measurement may predate a replica that has just been loaded.
-        report.memoryUsed = max(root.usedMemory(), report.replicas.reduce(0) { $0 + $1.bytes })
+        report.memoryUsed = max(resources.usedMemory, report.replicas.reduce(0) { $0 + $1.bytes })
         report.memoryLimit = environment.memoryBudget.limit
         return report
     }

@@ -24,7 +24,7 @@ final class PlacementController: EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
-    private let health: MemberHealth
+    private let ranking: NodeRanking
     /// When each member has made no progress, as far as this leader has observed.
     private var outages: OutageHistory = OutageHistory()
     /// From when each member may get replicas.
@@ -37,8 +37,8 @@ final class PlacementController: EnvironmentAccess {
     /// The next plan waits for the moves of the last one, which it must count.
     private var proposed: [MoveReplica] = [], proposedAt = Instant.zero
 
-    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
-        self.health = health
+    init(root: RootReplica, host: NamespaceHost, ranking: NodeRanking) {
+        self.ranking = ranking
         (environment, self.root, self.host) = (root.environment, root, host)
     }
 
@@ -110,7 +110,7 @@ final class PlacementController: EnvironmentAccess {
     }
 
     private func observe() -> (silence: [NodeID: Instant.TimeAmount], warmingUp: Set<NodeID>) {
-        outages.update(down: root.services.quorum.failedMembers.union(health.outliers), at: now)
+        outages.update(down: root.replica.health.failed.union(ranking.outliers), at: now)
         let silence: [NodeID: Instant.TimeAmount] = outages.downtimes(at: now)
         let repairAfter: Int64 = root.core.keyspace.placementSettings.repairAfter
         let previous: [NodeID: Instant] = exchange(&eligibleAt, with: [:])
@@ -118,7 +118,7 @@ final class PlacementController: EnvironmentAccess {
             var time: Instant = previous[node] ?? now + Self.warmUp
             if let downtime = silence[node] {
                 // Without replicas a slow node looks healthy, and would get them back at once.
-                let isEvicted: Bool = health.outliers.contains(node) && downtime.milliseconds >= repairAfter
+                let isEvicted: Bool = ranking.outliers.contains(node) && downtime.milliseconds >= repairAfter
                 time = max(time, now + (isEvicted ? Self.exclusion : Self.warmUp))
             }
             eligibleAt[node] = time
@@ -132,7 +132,7 @@ final class PlacementController: EnvironmentAccess {
         func nodes(deadFor delay: Instant.TimeAmount) -> [NodeID] {
             // A host that gossip still reaches is slow or cut off from this node, but not dead.
             outages.nodes(downFor: delay, at: now).filter(
-                health.outages.nodes(downFor: delay, at: now).contains)
+                ranking.outages.nodes(downFor: delay, at: now).contains)
         }
         let dead: [NodeID] = nodes(deadFor: .milliseconds(Int(settings.removeAfter))).filter {
             let hasStarted: Bool = root.core.keyspace.capacity(of: $0) != nil

@@ -1,6 +1,6 @@
+import Backups
 import Diagnostics
 import NodeSettings
-import NodeStorage
 import Primitives
 import ReplicaRuntime
 import Store

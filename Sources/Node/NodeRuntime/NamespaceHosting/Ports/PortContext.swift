@@ -1,3 +1,4 @@
+import Admission
 import NodeServices
 import NodeSettings
 import Platform
@@ -31,7 +32,10 @@ enum PortCommand: Sendable {
 /// An etcd or Consul port's view of the event loop that runs both it and its replica, and its only
 /// connection to the main one.
 final class PortContext {
-    let shared: SharedServices
+    let clock: LoopClock
+    let node: any ProcessView
+    let gate: ConnectionGate
+    let limiter: RateLimiter
     let configuration: NodeConfiguration
     /// Nil unless the main event loop runs the port.
     let root: RootReplica?
@@ -47,11 +51,14 @@ final class PortContext {
         self.status = status
         self.loop = loop
         self.configuration = configuration
-        shared = loop.shared
+        clock = loop.shared.clock
+        node = loop.shared.node
+        gate = loop.shared.gate
+        limiter = loop.shared.limiter
         root = loop.root
     }
 
-    var now: Instant { shared.clock.now }
+    var now: Instant { clock.now }
 
     /// This node's replica of the port's namespace, if it has one that serves.
     var replica: NamespaceReplica? {

@@ -19,11 +19,11 @@ final class PortHost {
     private let host: NamespaceHost
     private var ports: [Port] = []
 
-    init(root: RootReplica, host: NamespaceHost) {
+    init(root: RootReplica, scheduler: NodeScheduler, host: NamespaceHost) {
         self.root = root
         self.host = host
         monitor = PortMonitor(root: root, host: host)
-        root.process.shared.scheduler.responses.onShortage { [weak self] in
+        scheduler.responses.onShortage { [weak self] in
             for (index, port) in (self?.ports ?? []).enumerated() { port.loop.send(.port(index, .shortage)) }
         }
     }
@@ -36,6 +36,14 @@ final class PortHost {
         let status: PortStatus = status(of: port.namespace)
         loop.send(.openPort(ports.count, status, start))
         ports.append(Port(namespace: port.namespace, loop: loop, status: status))
+    }
+
+    /// Logs that a port is open, and returns its URL.
+    @discardableResult func announce(_ socket: APISocket, of apiName: String) -> String {
+        let scope: String = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
+        let url: String = socket.url(on: root.memberList.localMember, usesTLS: root.configuration.tls != nil)
+        root.report(.notice("serving the \(apiName) API\(scope) at \(url)"))
+        return url
     }
 
     /// Runs after the root replica's turn.
@@ -57,7 +65,7 @@ final class PortHost {
             group: namespace.flatMap { host.catalogue[$0]?.group },
             missingReason: namespace.map(monitor.reason(forMissing:)) ?? "",
             isStopping: root.environment.isStopping, isDraining: root.environment.isDraining,
-            isAuthEnabled: root.services.admission.isAuthEnabled)
+            isAuthEnabled: root.replica.admission.isAuthEnabled)
     }
 
     // MARK: DNS

@@ -81,7 +81,7 @@ final class PortMonitor: EnvironmentAccess {
         return !namespace.voters.contains {
             $0.node == memberList.localID
                 || root.core.keyspace.placement(of: $0.node).report.ports.contains(port)
-                    && root.liveNodes.contains($0.node)
+                    && root.replica.health.liveNodes.contains($0.node)
         }
     }
 }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import HTTP
 import NodeServices
 import ReplicaRuntime
@@ -22,13 +23,13 @@ struct ForwardedMemory {
     /// Returns whether the next part of the response may be passed to the client.
     /// A download gets its memory with its `head`, and is never broken off afterwards.
     mutating func admits(
-        _ event: RelayCall.Event, to request: Request, on handle: RequestHandle, of owner: RelayShares.Owner,
+        _ event: RelayCall.Event, to request: Request, on handle: RequestHandle, of owner: FlowKey,
         in service: RelayService
     ) -> Bool {
         guard download.bytes == 0, case .part(let head, let length, let body, let isLast) = event else {
             return true
         }
-        let transport: any ClientTransport = service.services.transport
+        let transport: any ClientTransport = service.client.transport
         let pool: BufferPool = transport.buffers.responses
         let isFinite: Bool = length != nil || request.path.elementsEqual("/kv".utf8)
         if head != nil, !isLast, isFinite, request.method.isSafe {
@@ -42,7 +43,7 @@ struct ForwardedMemory {
 
     /// Returns whether a download's window may grow by this much.
     mutating func mayGrow(by bytes: Int, in service: RelayService) -> Bool {
-        let pool: BufferPool = service.services.transport.buffers.responses
+        let pool: BufferPool = service.client.transport.buffers.responses
         return download.bytes > 0 && pool.used <= pool.limit / 4
             && download.resize(to: download.bytes + bytes, in: pool)
     }

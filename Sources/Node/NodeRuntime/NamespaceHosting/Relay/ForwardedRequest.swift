@@ -30,7 +30,7 @@ final class ForwardedRequest: RelayedWork {
     private var nextSilenceCheck: Instant
 
     init(_ request: Request, to namespace: Namespace, on handle: RequestHandle, service: RelayService) {
-        let transport = service.services.transport
+        let transport = service.client.transport
         (self.request, self.namespace, self.handle, self.service) = (request, namespace, handle, service)
         self.request.body = []
         var sent = request
@@ -38,7 +38,7 @@ final class ForwardedRequest: RelayedWork {
         if sent.method == .head { sent.method = .get }
         id = service.client.requestID(for: request, on: handle)
         call = RelayCall(sent, to: namespace, for: handle, id: id, through: service.client)
-        isLongLived = service.services.responder.api.isLongLived(request)
+        isLongLived = service.client.responder.api.isLongLived(request)
         writer = StreamWriter(transport: transport, handle: handle)
         nextSilenceCheck = service.now + LongPollManager.maxSilence
     }
@@ -81,7 +81,7 @@ final class ForwardedRequest: RelayedWork {
             }
             if request.method == .head { return end([]) }
             if let hold {
-                service.services.rateLimits.endWait(on: handle)
+                service.rateLimits.endWait(on: handle)
                 let relayed = RelayedHold(hold, of: request, in: namespace, writer: writer, service: service)
                 return service.add(relayed, on: handle).adopt(call, body: body)
             }
@@ -105,7 +105,7 @@ final class ForwardedRequest: RelayedWork {
         // A watch changes nothing, even if it is a POST.
         let error: Problem =
             problem.code == .outcomeUnknown ? Problem(.namespaceUnavailable, problem.detail) : problem
-        end(service.services.responder.api.lastLine(error, format, context: nil))
+        end(service.client.responder.api.lastLine(error, format, context: nil))
     }
 
     private func end(_ last: [UInt8]) {

@@ -1,11 +1,12 @@
 import API
+import Admission
 import NodeServices
 import Primitives
 import Reservations
 
 /// The memory of one merged request: what its merger holds, and the responses that it has asked for.
 final class MergeMemory {
-    typealias Queue = MergeQueue<RelayShares.Owner>
+    typealias Queue = MergeQueue<FlowKey>
 
     /// A list that holds no more than this is served even while memory for responses is short.
     private static let smallListBytes: Int = 64 << 10
@@ -27,14 +28,14 @@ final class MergeMemory {
     private var isReleased: Bool = false
 
     init(
-        for merger: any ShardMerger, of owner: RelayShares.Owner?, on handle: RequestHandle, queue: Queue,
+        for merger: any ShardMerger, of owner: FlowKey?, on handle: RequestHandle, queue: Queue,
         responses: BufferPool
     ) {
         self.merger = merger
         self.queue = queue
         self.responses = responses
         claim = owner.flatMap { owner in
-            merger.paging.map { Queue.Claim(owner: owner, handle: handle, isExport: $0.isExport) }
+            merger.paging.map { Queue.Claim(owner: owner, request: handle.rawValue, isExport: $0.isExport) }
         }
     }
 

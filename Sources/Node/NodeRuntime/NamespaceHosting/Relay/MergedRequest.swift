@@ -22,8 +22,8 @@ final class MergedRequest: RelayedWork {
     private var unacknowledged: [Int]
     private var hasEnded = false
     /// Nil for a long poll, which needs all shards at once.
-    private let limitedOwner: RelayShares.Owner?
-    private let fanOut: FanOutLimiter<RelayShares.Owner, RequestHandle>
+    private let limitedOwner: FlowKey?
+    private let fanOut: FanOutLimiter<FlowKey, UInt64>
     /// The shards whose calls count against the limit.
     private var counted: Set<Int> = []
     /// The call that waits for memory, or for the fan-out limit.
@@ -42,18 +42,18 @@ final class MergedRequest: RelayedWork {
         service: RelayService
     ) {
         (self.merger, self.shards, self.service, isHead) = (merger, shards, service, request.method == .head)
-        writer = StreamWriter(transport: service.services.transport, handle: handle)
+        writer = StreamWriter(transport: service.client.transport, handle: handle)
         (calls, unacknowledged) = (shards.map { _ in nil }, shards.map { _ in 0 })
-        let api: HTTPAPI = service.services.responder.api
+        let api: HTTPAPI = service.client.responder.api
         let waits: Bool = !merger.isEndless && (api.isWatch(request) || api.isLongLived(request))
         limitedOwner = waits ? nil : shards.first.map { service.client.owner(of: handle, in: $0.name) }
-        fanOut = merger.isEndless ? service.startingWatches : service.listCalls
+        fanOut = merger.isEndless ? service.rations.startingWatches : service.rations.listCalls
         unsent = request
         id = service.client.requestID(for: request, on: handle)
         deadline = service.now + api.timeout(of: request)
         memory = MergeMemory(
-            for: merger, of: limitedOwner, on: handle, queue: service.merges,
-            responses: service.services.transport.buffers.responses)
+            for: merger, of: limitedOwner, on: handle, queue: service.rations.merges,
+            responses: service.client.transport.buffers.responses)
     }
 
     func resume() {
@@ -76,7 +76,7 @@ final class MergedRequest: RelayedWork {
         switch step {
         case .request(_, let shard) where hasWaited && hasUnavailableShard && deadline <= service.now:
             // In an outage, each further round of calls would take the whole timeout again.
-            if let owner = limitedOwner { fanOut.release(0, of: owner, withdrawing: writer.handle) }
+            if let owner = limitedOwner { fanOut.release(0, of: owner, withdrawing: writer.handle.rawValue) }
             merger.fail(
                 Problem(.namespaceUnavailable, "unavailable shards have used up the timeout"), from: shard)
             return true
@@ -85,7 +85,7 @@ final class MergedRequest: RelayedWork {
             deferred = step
         case .request(let request, let shard):
             if let owner = limitedOwner,
-                !fanOut.acquire(for: writer.handle, of: owner, hasBegun: unsent == nil)
+                !fanOut.acquire(for: writer.handle.rawValue, of: owner, hasBegun: unsent == nil)
             {
                 deferred = step
                 hasWaited = true
@@ -148,12 +148,14 @@ final class MergedRequest: RelayedWork {
 
     private func release(_ count: Int) {
         guard let owner = limitedOwner else { return }
-        fanOut.release(count, of: owner, withdrawing: hasEnded ? writer.handle : nil)
+        fanOut.release(count, of: owner, withdrawing: hasEnded ? writer.handle.rawValue : nil)
         resumeNextRequest()
     }
 
     private func resumeNextRequest() {
-        if let owner = limitedOwner, let next = fanOut.next(of: owner) { service.pause(next) }
+        if let owner = limitedOwner, let next = fanOut.next(of: owner) {
+            service.pause(RequestHandle(rawValue: next))
+        }
     }
 
     private func withFreshness(_ response: consuming Response) -> Response {
@@ -175,7 +177,7 @@ final class MergedRequest: RelayedWork {
     func checkTimeouts() {
         if memory.isWaiting {
             // Nothing reports that a limit has risen, or that another thread has freed memory.
-            service.services.shared.scheduler.responses.recordShortage()
+            service.scheduler.node.responses.recordShortage()
             service.pause(writer.handle)
         }
         if memory.hasTimedOut(at: service.now) {

@@ -36,7 +36,7 @@ final class RelayCall {
 
     private unowned let client: RelayClient
     private let name: String
-    let owner: RelayShares.Owner
+    let owner: FlowKey
     private var content: RelayMessage.Content
     private var handler: ((Event) -> Void)?
     /// Whether the response's head may wait for an event, and whether the call may last indefinitely.
@@ -65,10 +65,10 @@ final class RelayCall {
         _ request: Request, to namespace: Namespace, for handle: RequestHandle, hold: HoldDescriptor? = nil,
         id: RequestID? = nil, through client: RelayClient
     ) {
-        let api = client.root.responder.api
+        let api = client.responder.api
         (self.client, name, startedAt) = (client, namespace.name, client.now)
         owner = client.owner(of: handle, in: namespace.name)
-        var info: ConnectionInfo = client.root.transport.connectionInfo(of: handle)
+        var info: ConnectionInfo = client.transport.connectionInfo(of: handle)
         if client.root.level < .datedCertificates { info.certificate?.issuedAt = nil }
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
@@ -91,7 +91,7 @@ final class RelayCall {
     func start(_ handler: @escaping (Event) -> Void) {
         let hasRoom: Bool = client.hasRoom(for: owner, isLongLived: isLongLived) {
             CallClass.isRenewal(
-                client.root.responder.api.plan(for: content.request).operation,
+                client.responder.api.plan(for: content.request).operation,
                 size: content.request.body.count, in: nil)
         }
         // An existing hold must not be lost to other clients' requests.
@@ -222,7 +222,7 @@ final class RelayCall {
     /// Handles a response that no replica has served. A proxy may send any status after passing a request on.
     private func receiveUnserved(_ response: Response, body: [UInt8]) {
         let status: Int = response.status
-        if status == 403, let node { client.root.gate.keyring.compare(with: client.name(of: node)) }
+        if status == 403, let node { client.gate.keyring.compare(with: client.name(of: node)) }
         let json: JSONValue? = try? JSONValue(parsing: body)
         guard response.isRefusal(withBody: json) else {
             return fail("a proxy has responded with \(status)", mayHaveExecuted: true)
@@ -264,7 +264,7 @@ final class RelayCall {
             {
                 retryUntil = min(
                     client.now + Self.quickRejection,
-                    startedAt + client.root.responder.api.timeout(of: content.request))
+                    startedAt + client.responder.api.timeout(of: content.request))
             }
             return fail(
                 error.reason, mayHaveExecuted: error.reached)

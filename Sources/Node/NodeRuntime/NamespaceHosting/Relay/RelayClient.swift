@@ -24,9 +24,14 @@ final class RelayClient: EnvironmentAccess {
 
     let environment: NodeEnvironment
     let root: RootReplica
+    let transport: HTTPTransport
+    private let permissions: PermissionChecker
+    let gate: ConnectionGate
     let host: NamespaceHost
     let peers: PeerClient
+    let responder: Responder
     let selector: ReplicaSelector
+    let rations: RelayRations
     private let maxCalls: Int
     /// The memory of the calls that have a connection of their own, including their responses' first windows.
     private var transferMemory: Reservation = Reservation()
@@ -43,45 +48,54 @@ final class RelayClient: EnvironmentAccess {
     private var abandoned: [(number: UInt64, node: NodeID, deadline: Instant)] = []
     private var callsByNode: [NodeID: Int] = [:]
     private var nodeStates: [NodeID: MemberState] = [:]
-    private var shares: RelayShares = RelayShares()
     private var sessions: WriteSessions = WriteSessions()
     private var nextHeartbeat: Instant = .zero
 
-    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
-        (environment, self.root, self.host) = (root.environment, root, host)
-        peers = root.process.peers
-        selector = ReplicaSelector(root: root, host: host, health: health)
+    init(
+        root: RootReplica, peers: PeerClient, responder: Responder, transport: HTTPTransport,
+        permissions: PermissionChecker, gate: ConnectionGate, selector: ReplicaSelector
+    ) {
+        self.transport = transport
+        self.permissions = permissions
+        self.gate = gate
+        environment = root.environment
+        self.root = root
+        host = selector.host
+        self.peers = peers
+        self.selector = selector
+        rations = root.replica.admission.scheduler.node.relay
         maxCalls = environment.memoryBudget.limit / Self.callBytes
-        root.transport.limitRelayedRequests(to: maxCalls)
+        self.responder = responder
+        transport.limitRelayedRequests(to: maxCalls)
     }
 
     /// Whether another call may start.
-    func hasRoom(for owner: RelayShares.Owner, isLongLived: Bool, isLeaseTraffic: () -> Bool = { false })
+    func hasRoom(for owner: FlowKey, isLongLived: Bool, isLeaseTraffic: () -> Bool = { false })
         -> Bool
     {
         let free = DescriptorBudget.relayConnections(
-            descriptors: descriptorLimit, inbound: root.transport.openConnections,
+            descriptors: descriptorLimit, inbound: transport.openConnections,
             replicas: host.loops.all.count)
         let limit: Int = peers.transferCount >= Self.minTransfers ? min(maxTransfers, free) : maxCalls
-        return shares.hasRoom(for: owner, isLongLived: isLongLived, limit: limit)
+        return rations.calls.hasRoom(for: owner, isLongLived: isLongLived, limit: limit)
             || !isLongLived && calls.count < limit && isLeaseTraffic()
     }
 
     private var maxTransfers: Int {
-        let pool: BufferPool = root.transport.buffers.connections
+        let pool: BufferPool = transport.buffers.connections
         let affordable: Int = (pool.limit / 4 * 3 - pool.used + transferMemory.bytes) / Self.transferBytes
         return max(Self.minTransfers, min(root.configuration.httpMaxConnections, affordable))
     }
 
     private func countTransfers() {
-        transferMemory.hold(peers.transferCount * Self.transferBytes, in: root.transport.buffers.connections)
+        transferMemory.hold(peers.transferCount * Self.transferBytes, in: transport.buffers.connections)
     }
 
-    func owner(of handle: RequestHandle, in group: String) -> RelayShares.Owner {
-        let user: String? = root.services.permissions.user(on: handle)
-        return RelayShares.Owner(
+    func owner(of handle: RequestHandle, in group: String) -> FlowKey {
+        let user: String? = permissions.user(on: handle)
+        return FlowKey(
             namespace: Namespace.split(group).namespace,
-            source: user.map(RateLimitKey.user) ?? .address(root.transport.connectionInfo(of: handle).address)
+            source: user.map(RateLimitKey.user) ?? .address(transport.connectionInfo(of: handle).address)
         )
     }
 
@@ -93,7 +107,7 @@ final class RelayClient: EnvironmentAccess {
         guard !request.method.isSafe, root.level >= .writeIDs,
             !Self.unloggedPaths.contains(where: { request.hasPathPrefix($0) })
         else { return nil }
-        return root.core.nextRequestID().sent(by: root.services.inFlight.caller(on: handle))
+        return root.core.nextRequestID().sent(by: responder.inFlight.caller(on: handle))
     }
 
     func stamp(for group: GroupID) -> WriteStamp {
@@ -128,7 +142,7 @@ final class RelayClient: EnvironmentAccess {
         nextHeartbeat = now + Self.heartbeatInterval
         var monitored: Set<NodeID> = []
         for call in Array(calls.values) { if let node = call.checkLiveness() { monitored.insert(node) } }
-        for node in callsByNode.keys where !selector.isPartitioned(from: node) {
+        for node in callsByNode.keys where !root.isPartitioned(from: node) {
             _ = send(
                 nil, to: node, as: RelayMessage.heartbeatNumber, .control,
                 isMonitored: monitored.contains(node)
@@ -164,7 +178,7 @@ final class RelayClient: EnvironmentAccess {
         lastNumber += 1
         calls[lastNumber] = call
         waiting[lastNumber] = call
-        shares.add(1, for: call.owner)
+        rations.calls.add(1, for: call.owner)
         return lastNumber
     }
 
@@ -186,7 +200,7 @@ final class RelayClient: EnvironmentAccess {
     }
 
     private func currentTemplate() -> RequestTemplate {
-        let keyring: PeerKeyring = root.gate.keyring
+        let keyring: PeerKeyring = gate.keyring
         let version: Int = keyring.version
         if let template, template.keyringVersion == version { return template.value }
         let headers: [String] =
@@ -198,13 +212,13 @@ final class RelayClient: EnvironmentAccess {
 
     /// The node may have a new address.
     func recordConnectFailure(of node: NodeID) {
-        if node != memberList.localID, memberList.member(node) != nil { root.locator.relocate(node) }
+        if node != memberList.localID, memberList.member(node) != nil { root.relocate(node) }
     }
 
     /// Ends an attempt. With `clientClosed`, its node learns that the client has disconnected.
     func end(_ number: UInt64, _ attempt: RelayCall.Attempt?, clientClosed: Bool = false) {
         let ended: RelayCall? = calls.removeValue(forKey: number)
-        if let ended { shares.add(-1, for: ended.owner) }
+        if let ended { rations.calls.add(-1, for: ended.owner) }
         waiting[number] = nil
         guard let (node, call) = attempt else { return }
         defer { countTransfers() }

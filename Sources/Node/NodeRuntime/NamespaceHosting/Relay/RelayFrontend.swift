@@ -37,10 +37,15 @@ struct UnroutedCall: CallDescription {
 
 /// The frontend for requests that this node relays, merges or redirects.
 final class RelayFrontend: Frontend {
-    private let services: RequestServices
+    private let transport: any ClientTransport
+    private let rateLimits: RequestAccounts
+    private let refusals: RefusalResponder
 
-    /// `services` are those of the root replica.
-    init(services: RequestServices) { self.services = services }
+    init(transport: any ClientTransport, rateLimits: RequestAccounts, refusals: RefusalResponder) {
+        self.transport = transport
+        self.rateLimits = rateLimits
+        self.refusals = refusals
+    }
 
     var traits: FrontendTraits {
         var traits: FrontendTraits = FrontendTraits()
@@ -51,16 +56,16 @@ final class RelayFrontend: Frontend {
     }
 
     func obstacle(to _: UnroutedCall) -> Obstacle? { nil }
-    func isOpen(_ call: UnroutedCall) -> Bool { services.transport.isWaiting(call.handle) }
+    func isOpen(_ call: UnroutedCall) -> Bool { transport.isWaiting(call.handle) }
 
     func assignConnection(of call: UnroutedCall, to account: Int) -> Bool {
-        services.rateLimits.accounting.assignConnection(of: call.handle, to: account)
+        rateLimits.accounting.assignConnection(of: call.handle, to: account)
     }
 
     func serve(_ call: UnroutedCall) {
         let isWatch: Bool = call.api.isWatch(call.request)
         if case .relaying = call.ticket.metering, isWatch || call.api.longestWait(of: call.request) > .zero,
-            !services.rateLimits.mayBegin(
+            !rateLimits.mayBegin(
                 isWatch ? .watch : .waiter, on: call.handle, call.api.traits(of: call.request))
         {
             return
@@ -71,6 +76,6 @@ final class RelayFrontend: Frontend {
     }
 
     func refuse(_ call: UnroutedCall, _ refusal: Refusal) {
-        services.refusals.send(refusal, of: call.ticket, call.api.traits(of: call.request), on: call.handle)
+        refusals.send(refusal, of: call.ticket, call.api.traits(of: call.request), on: call.handle)
     }
 }

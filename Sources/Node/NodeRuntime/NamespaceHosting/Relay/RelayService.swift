@@ -24,23 +24,25 @@ final class RelayService: EnvironmentAccess {
 
     let environment: NodeEnvironment
     let client: RelayClient
-    let listCalls: FanOutLimiter<RelayShares.Owner, RequestHandle> = FanOutLimiter(total: 96)
-    /// A watch's call counts only until its stream has begun, and needs little memory.
-    let startingWatches: FanOutLimiter<RelayShares.Owner, RequestHandle> = FanOutLimiter(total: 512)
-    let merges: MergeMemory.Queue
+    private let transport: HTTPTransport
+    let scheduler: CallScheduler
+    let rateLimits: RequestAccounts
     private var work: [RequestHandle: any RelayedWork] = [:]
     /// The requests to resume in the next turn.
     private var paused: Set<RequestHandle> = []
     private var queued: Set<RequestHandle> = []
     private var nextCheck = Instant.never
 
-    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
-        (environment, client) = (root.environment, RelayClient(root: root, host: host, health: health))
-        merges = MergeMemory.Queue(pool: root.transport.buffers.merges)
-        merges.wake = { [unowned self] in pause($0) }
+    init(client: RelayClient, scheduler: CallScheduler, rateLimits: RequestAccounts) {
+        environment = client.environment
+        self.client = client
+        self.scheduler = scheduler
+        self.rateLimits = rateLimits
+        transport = client.transport
+        rations.merges.wake = { [weak self] in self?.pause(RequestHandle(rawValue: $0)) }
     }
 
-    var services: RequestServices { client.root.services }
+    var rations: RelayRations { client.rations }
     var isIdle: Bool { work.isEmpty }
 
     // MARK: Requests
@@ -59,7 +61,7 @@ final class RelayService: EnvironmentAccess {
     func continueHold(
         _ hold: HoldDescriptor, of request: Request, in namespace: Namespace, on handle: RequestHandle
     ) {
-        let writer = StreamWriter(transport: services.transport, handle: handle, hasBegun: true)
+        let writer = StreamWriter(transport: transport, handle: handle, hasBegun: true)
         add(RelayedHold(hold, of: request, in: namespace, writer: writer, service: self), on: handle).attach()
     }
 
@@ -74,15 +76,15 @@ final class RelayService: EnvironmentAccess {
 
     func respond(_ response: Response, on handle: RequestHandle) {
         finish(handle)
-        services.transport.watch(handle, false)
-        services.transport.respond(to: handle, response)
+        transport.watch(handle, false)
+        transport.respond(to: handle, response)
     }
 
     /// `id` is that of a write to the namespace or shard `name`.
     func reject(
         _ request: Request, _ problem: Problem, on handle: RequestHandle, id: RequestID?, in name: String
     ) {
-        let api = services.responder.api.inNamespace(name)
+        let api = client.responder.api.inNamespace(name)
         var context: ResponseContext = ResponseContext(revision: .zero)
         context.requestID = id
         var response = api.problem(problem, traits: api.traits(of: request), context: context)
@@ -93,7 +95,7 @@ final class RelayService: EnvironmentAccess {
     /// Breaks off a response, which tells the client that it is incomplete.
     func abort(_ handle: RequestHandle) {
         finish(handle)
-        services.transport.close(handle)
+        transport.close(handle)
     }
 
     // MARK: Event loop
@@ -108,8 +110,7 @@ final class RelayService: EnvironmentAccess {
 
     private func resumeInTurn(_ handle: RequestHandle) {
         guard let item = work[handle] else { return }
-        guard let ticket = services.inFlight.last(on: handle) else { return item.resume() }
-        let scheduler: CallScheduler = services.admission.scheduler
+        guard let ticket = client.responder.inFlight.last(on: handle) else { return item.resume() }
         if scheduler.runNow(ticket, .ordinary, item.resume) { return }
         queued.insert(handle)
         scheduler.proceed(ticket, .ordinary) { [self] in
@@ -127,7 +128,7 @@ final class RelayService: EnvironmentAccess {
         }
         if nextCheck <= now {
             for (handle, item) in work {
-                if !services.transport.isWaiting(handle) {
+                if !transport.isWaiting(handle) {
                     requestClosed(handle)
                 } else if environment.isDraining {
                     item.endIfLongLived()

@@ -134,10 +134,10 @@ final class RelayedHold: RelayedWork {
         call.redirect { _ in call.cancel(clientClosed: true) }
     }
 
-    func endIfLongLived() { end(service.services.responder.api.shutdownLine()) }
+    func endIfLongLived() { end(service.client.responder.api.shutdownLine()) }
 
     private func end(_ problem: Problem) {
-        end(service.services.responder.api.lastLine(problem, .lines, context: .init(revision: .zero)))
+        end(service.client.responder.api.lastLine(problem, .lines, context: .init(revision: .zero)))
     }
 
     /// Ends the stream, and leaves the lease to expire or to be renewed through another node.

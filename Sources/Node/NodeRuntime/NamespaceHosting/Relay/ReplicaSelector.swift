@@ -24,8 +24,10 @@ final class ReplicaSelector: EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let root: RootReplica
-    private let host: NamespaceHost
-    private let health: MemberHealth
+    private let datagrams: DatagramTransport
+    private let peers: PeerClient
+    let host: NamespaceHost
+    private let ranking: NodeRanking
     private let zone: [Substring]
     private var avoided: [Route: Instant] = [:]
     /// The name of each group's leader, according to the response to the last write.
@@ -34,11 +36,16 @@ final class ReplicaSelector: EnvironmentAccess {
     private var sharedDomains: [NodeID: Int] = [:]
     private var cacheExpiry: Instant = .zero
 
-    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
+    init(
+        root: RootReplica, datagrams: DatagramTransport, peers: PeerClient, host: NamespaceHost,
+        ranking: NodeRanking
+    ) {
+        self.datagrams = datagrams
+        self.peers = peers
         environment = root.environment
         self.root = root
         self.host = host
-        self.health = health
+        self.ranking = ranking
         zone = root.configuration.zone.split(separator: "/")
     }
 
@@ -50,12 +57,12 @@ final class ReplicaSelector: EnvironmentAccess {
         let leader: NodeID? = preference == .leader ? leader(of: namespace) : nil
         let first: Int = Int((localID.rawValue &+ namespace.group.rawValue) % UInt64(max(1, replicas.count)))
         var ranked: [(rank: (Int, Int, Int, Int, Int), node: NodeID)] = []
-        for (index, replica) in replicas.enumerated() where !isPartitioned(from: replica.node) {
+        for (index, replica) in replicas.enumerated() where !root.isPartitioned(from: replica.node) {
             let isLocal: Bool = replica.node == localID
             guard !isLocal || host.loops[namespace.group]?.status.acceptsClients == true else { continue }
             // A leaving replica may have left already, and its successor may not be a confirmed voter yet.
             let state: Int = !replica.isVoter ? 2 : replica.isLeaving ? 1 : 0
-            let isAvoided: Bool = preference != .stable && health.avoided.contains(replica.node)
+            let isAvoided: Bool = preference != .stable && ranking.avoided.contains(replica.node)
             let rank: (Int, Int, Int, Int, Int) = (
                 isWorking(replica.node, in: namespace.group) ? 0 : 1, state,
                 isAvoided ? 3 : isLocal ? 0 : replica.id == leader ? 1 : 2,
@@ -67,7 +74,7 @@ final class ReplicaSelector: EnvironmentAccess {
         return ranked.sorted { $0.rank < $1.rank }.map(\.node)
     }
 
-    var isLocalNodeSlow: Bool { health.outliers.contains(memberList.localID) }
+    var isLocalNodeSlow: Bool { ranking.outliers.contains(memberList.localID) }
 
     func avoid(_ node: NodeID, for group: GroupID) {
         avoided[Route(group: group, node: node)] = now + Self.avoidance
@@ -77,20 +84,13 @@ final class ReplicaSelector: EnvironmentAccess {
 
     func gossipState(of node: NodeID) -> MemberState {
         node == memberList.localID
-            ? .alive : root.process.shared.mainLoop.datagrams.membership.state(of: node) ?? .dead
-    }
-
-    /// Whether an injected fault blocks the link.
-    func isPartitioned(from node: NodeID) -> Bool {
-        guard let table = root.process.shared.mainLoop.faultControl?.table else { return false }
-        return table.isBlocked(memberList.localID, node, at: now)
-            || table.isBlocked(node, memberList.localID, at: now)
+            ? .alive : datagrams.membership.state(of: node) ?? .dead
     }
 
     /// Gossip also reaches a node through others, so it does not reveal a broken link.
     private func isWorking(_ node: NodeID, in group: GroupID) -> Bool {
         if !avoided.isEmpty, now < avoided[Route(group: group, node: node)] ?? .zero { return false }
-        return gossipState(of: node) == .alive && root.process.peers.probe(node)
+        return gossipState(of: node) == .alive && peers.probe(node)
     }
 
     private func leader(of namespace: Namespace) -> NodeID? {

@@ -13,20 +13,29 @@ struct NamespaceResponder {
     private static let maxNameLength: Int = 80
 
     private let root: RootReplica
+    private let responder: Responder
+    private let gate: ConnectionGate
+    private let transport: HTTPTransport
     private let relay: RelayClient
     private let frontend: RelayFrontend
 
-    init(root: RootReplica, relay: RelayClient) {
+    init(
+        root: RootReplica, responder: Responder, transport: HTTPTransport, gate: ConnectionGate,
+        relay: RelayClient, frontend: RelayFrontend
+    ) {
+        self.responder = responder
+        self.gate = gate
+        self.transport = transport
         self.relay = relay
         self.root = root
-        frontend = RelayFrontend(services: root.services)
+        self.frontend = frontend
     }
 
-    private var services: RequestServices { root.services }
+    var api: HTTPAPI { responder.api }
 
     func redirect(_ pending: NamespaceRequest, to replicas: [String]) {
         admit(pending, .denialsOnly) { _ in
-            let response = services.responder.api.redirect(
+            let response = responder.api.redirect(
                 pending.request, to: replicas, context: root.core.responseContext())
             send(response, to: pending)
         }
@@ -44,11 +53,11 @@ struct NamespaceResponder {
 
     /// Returns whether the request's connection and host are acceptable, and rejects it if not.
     private func admits(_ pending: NamespaceRequest) -> Bool {
-        if let rejection = root.gate.rejection(
-            of: pending.request, from: services.transport.connectionInfo(of: pending.handle))
+        if let rejection = gate.rejection(
+            of: pending.request, from: transport.connectionInfo(of: pending.handle))
         {
             send(rejection, to: pending)
-        } else if let problem = services.responder.api.originProblem(of: pending.request) {
+        } else if let problem = responder.api.originProblem(of: pending.request) {
             send(problem, to: pending)
         } else {
             return true
@@ -72,21 +81,21 @@ struct NamespaceResponder {
     ) {
         guard admits(pending) else { return }
         let ticket: Ticket = begin(pending)
-        if services.transport.origin(of: pending.handle) == nil { ticket.metering = metering }
+        if transport.origin(of: pending.handle) == nil { ticket.metering = metering }
         // Streams may never end, so only room for a short request is worth waiting for.
         let room: Requirement = Requirement(on: relay) { [relay] in
             relay.hasRoom(for: relay.owner(of: pending.handle, in: pending.name), isLongLived: false)
         }
         let isRelayed: Bool = metering != .denialsOnly
-        services.admission.admit(
+        root.replica.admission.admit(
             UnroutedCall(
-                request: pending.request, handle: pending.handle, ticket: ticket, api: services.responder.api,
+                request: pending.request, handle: pending.handle, ticket: ticket, api: responder.api,
                 relayedNamespace: Namespace.split(pending.name).namespace,
                 relayRequirement: isRelayed ? room : nil, proceed: proceed), from: frontend)
     }
 
     func send(_ problem: Problem, to pending: NamespaceRequest) {
-        let api = services.responder.api
+        let api = responder.api
         send(
             api.problem(
                 problem, traits: api.traits(of: pending.request), context: root.core.responseContext()),
@@ -95,18 +104,18 @@ struct NamespaceResponder {
 
     func send(_ response: Response, to pending: NamespaceRequest) {
         begin(pending)
-        services.responder.send(pending.handle, response)
+        responder.send(pending.handle, response)
     }
 
     @discardableResult private func begin(_ pending: NamespaceRequest) -> Ticket {
         let ticket: InFlightRequest = InFlightRequest(
             audited: AuditedRequest(pending.request),
-            connectionInfo: services.transport.connectionInfo(of: pending.handle),
+            connectionInfo: transport.connectionInfo(of: pending.handle),
             startedAt: root.now)
         ticket.metering = .unmetered
-        if !services.admission.access.isEnabled { ticket.keepHead(of: pending.request) }
+        if !root.replica.admission.access.isEnabled { ticket.keepHead(of: pending.request) }
         ticket.namespace = String(decoding: pending.name.utf8.prefix(Self.maxNameLength), as: UTF8.self)
-        services.inFlight.begin(ticket, on: pending.handle)
+        responder.inFlight.begin(ticket, on: pending.handle)
         return ticket
     }
 }

@@ -1,9 +1,9 @@
 import API
 import Admission
+import Backups
 import HTTP
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Primitives
 import ReplicaRuntime
 import Replication
@@ -20,7 +20,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let root: RootReplica
-    private let rootRouter: RootComponents
+    private let transport: HTTPTransport
     private let host: NamespaceHost
     private let relay: RelayService
     private let responder: NamespaceResponder
@@ -28,15 +28,22 @@ final class NamespaceRouter: EnvironmentAccess {
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
 
-    init(root: RootReplica, rootRouter: RootComponents, host: NamespaceHost, relay: RelayService) {
-        (environment, self.root, self.rootRouter, self.host) = (root.environment, root, rootRouter, host)
-        (self.relay, responder) = (relay, NamespaceResponder(root: root, relay: relay.client))
+    init(
+        root: RootReplica, transport: HTTPTransport, host: NamespaceHost, relay: RelayService,
+        responder: NamespaceResponder
+    ) {
+        self.transport = transport
+        environment = root.environment
+        self.root = root
+        self.host = host
+        self.relay = relay
+        self.responder = responder
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
         if let path = NamespacePath(request.path) { return routeClient(request, path, on: handle) }
-        if request.body.isEmpty { return rootRouter.route(request, on: handle) }
-        rootRouter.route(root.responder.api.movingBodyParameters(of: request) ?? request, on: handle)
+        if request.body.isEmpty { return root.route(request, on: handle) }
+        root.route(responder.api.movingBodyParameters(of: request) ?? request, on: handle)
     }
 
     func requestClosed(_ handle: RequestHandle) {
@@ -62,15 +69,15 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func routeClient(_ original: Request, _ path: NamespacePath, on handle: RequestHandle) {
-        if RestorePlan.isRoute(path.rest) { return rootRouter.route(original, on: handle) }
+        if RestorePlan.isRoute(path.rest) { return root.route(original, on: handle) }
         var request = original
         request.path = Array(path.rest)
-        if let moved = root.responder.api.movingBodyParameters(of: request) { request = moved }
+        if let moved = responder.api.movingBodyParameters(of: request) { request = moved }
         var name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
         if let shard = path.shard { name += "." + String(decoding: shard, as: UTF8.self) }
         let scope = RouteScope(request.method, path.rest)
         let isDefault = name == Namespace.defaultName && !request.hasPathPrefix("/peer/")
-        if scope == .cluster || isDefault { return rootRouter.route(request, on: handle) }
+        if scope == .cluster || isDefault { return root.route(request, on: handle) }
         serveOrPark(NamespaceRequest(request, on: handle, name: name, scope: scope))
     }
 
@@ -80,7 +87,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     func retryParked() {
         guard deadline <= now else { return }
-        for pending in parked.removeAll() where root.transport.isWaiting(pending.handle) {
+        for pending in parked.removeAll() where transport.isWaiting(pending.handle) {
             serveOrPark(pending)
         }
     }
@@ -119,13 +126,13 @@ final class NamespaceRouter: EnvironmentAccess {
     /// A follower learns of a commit only after its own sync, so a slow one delays its clients.
     private func prefersPeer(_ pending: NamespaceRequest, over replica: OpenReplica) -> Bool {
         relay.client.selector.isLocalNodeSlow && pending.relayedTo == nil && pending.scope == .namespace
-            && !replica.statistics.isLeader && root.responder.api.needsCurrentReplica(pending.request)
+            && !replica.statistics.isLeader && responder.api.needsCurrentReplica(pending.request)
     }
 
     func canServe(_ request: Request, _ replica: OpenReplica) -> Bool {
         let status: ReplicaSummary = replica.status
         guard status.servesRequests, status.isLeftBehind else { return status.servesRequests }
-        return !root.responder.api.needsCurrentReplica(request)
+        return !responder.api.needsCurrentReplica(request)
             && status.isReady(accessVersion: root.accessVersion)
     }
 
@@ -167,7 +174,7 @@ final class NamespaceRouter: EnvironmentAccess {
             }
             if namespace.replicas.count == 1 { return expire(pending, "has no running replica yet") }
         }
-        if pending.scope == .replica || root.responder.api.prefersRedirect(pending.request) {
+        if pending.scope == .replica || responder.api.prefersRedirect(pending.request) {
             let nodes = relay.client.selector.candidates(of: namespace).filter { $0 != memberList.localID }
             let urls = nodes.compactMap { memberList.member($0)?.baseURL(of: namespace.name) }
             // A probe concerns this node's replica, if it is to have one.
@@ -190,7 +197,7 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func chooseShard(for pending: NamespaceRequest, _ sharding: Sharding) -> Progress {
-        let router = ShardRouter(pending.name, sharding, api: root.responder.api)
+        let router = ShardRouter(pending.name, sharding, api: responder.api)
         let isShard = host.catalogue[pending.name] != nil
         // A probe is public, and has nothing to parse.
         if pending.scope == .replica, isShard {
@@ -220,7 +227,7 @@ final class NamespaceRouter: EnvironmentAccess {
                     relay.merge(merger, for: request, shards: shards, on: pending.handle)
                 }
             case .response(var response):
-                root.responder.api.complete(&response, context: root.core.responseContext())
+                responder.api.complete(&response, context: root.core.responseContext())
                 responder.send(response, to: pending)
             case .rejected(let problem): responder.send(problem, to: pending)
             }
@@ -280,7 +287,7 @@ final class NamespaceRouter: EnvironmentAccess {
     private func expire(_ pending: NamespaceRequest, _ reason: @autoclosure () -> String) -> Progress {
         // Leave the client time to receive the error before its own timeout.
         let timeout =
-            root.responder.api.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
+            responder.api.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
         let deadline = pending.deadline ?? now + timeout
         pending.deadline = deadline
         guard deadline <= now else { return .mustWait }

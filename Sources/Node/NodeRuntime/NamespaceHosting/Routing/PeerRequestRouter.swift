@@ -6,6 +6,7 @@ import Primitives
 import ReplicaRuntime
 import Replication
 import Store
+import Transport
 
 /// Passes a peer's request to the replica of its Raft group, and unwraps the requests that a peer relays.
 final class PeerRequestRouter: EnvironmentAccess {
@@ -13,19 +14,29 @@ final class PeerRequestRouter: EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let root: RootReplica
-    private let rootRouter: RootComponents
+    private let transport: HTTPTransport
+    private let responder: Responder
+    private let gate: ConnectionGate
     private let host: NamespaceHost
     private let clients: NamespaceRouter
 
-    init(root: RootReplica, rootRouter: RootComponents, host: NamespaceHost, clients: NamespaceRouter) {
-        (environment, self.root, self.rootRouter) = (root.environment, root, rootRouter)
-        (self.host, self.clients) = (host, clients)
+    init(
+        root: RootReplica, responder: Responder, transport: HTTPTransport, gate: ConnectionGate,
+        host: NamespaceHost, clients: NamespaceRouter
+    ) {
+        self.transport = transport
+        self.responder = responder
+        self.gate = gate
+        environment = root.environment
+        self.root = root
+        self.host = host
+        self.clients = clients
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
         guard SplitRequests.isLastPart(request) else { return routeWhole(request, on: handle) }
-        guard let whole = root.transport.splitRequests.complete(request) else {
-            return root.responder.rejectPeer(handle, .overloaded, "it lacks a part of the request")
+        guard let whole = transport.splitRequests.complete(request) else {
+            return responder.rejectPeer(handle, .overloaded, "it lacks a part of the request")
         }
         routeWhole(whole, on: handle)
     }
@@ -35,62 +46,61 @@ final class PeerRequestRouter: EnvironmentAccess {
             return route(request, group: UInt64(group).map { GroupID($0) }, on: handle)
         }
         if request.path.elementsEqual(RelayMessage.path.utf8) { return routeRelayed(request, on: handle) }
-        rootRouter.route(request, on: handle)
+        root.route(request, on: handle)
     }
 
     func route(_ request: Request, group: GroupID?, on handle: RequestHandle) {
-        let (gate, connection) = (root.gate, root.transport.connectionInfo(of: handle))
+        let connection: ConnectionInfo = transport.connectionInfo(of: handle)
         guard Self.peerPaths.contains(where: { request.path.starts(with: $0.utf8) }),
             !gate.hasOnlyRestoreProof(request, from: connection)
-        else { return root.responder.rejectUnprovenPeer(on: handle) }
+        else { return responder.rejectUnprovenPeer(on: handle) }
         if let replica = group.flatMap({ host.loops[$0] }) {
             guard replica.loop.hasRoom(forPeer: true, bytes: request.body.count) else {
-                return root.responder.rejectPeer(handle, .overloaded, "the replica's event loop is behind")
+                return responder.rejectPeer(handle, .overloaded, "the replica's event loop is behind")
             }
             return clients.pass(request, to: replica, on: handle, nil)
         }
         guard gate.rejection(of: request, from: connection) == nil else {
-            return rootRouter.route(request, on: handle)
+            return root.route(request, on: handle)
         }
-        root.responder.rejectPeer(
+        responder.rejectPeer(
             handle, .namespaceUnavailable, "this node has no replica of the Raft group")
     }
 
     private func routeRelayed(_ request: Request, on handle: RequestHandle) {
-        let (gate, http) = (root.gate, root.transport)
         // The message names the client's certificate, so it must come from a node.
         guard
-            http.isLocal(handle)
-                || gate.rejection(of: request, from: http.connectionInfo(of: handle)) == nil
-                    && gate.admitsRelay(request, from: http.connectionInfo(of: handle))
-        else { return root.responder.rejectUnprovenPeer(on: handle) }
+            transport.isLocal(handle)
+                || gate.rejection(of: request, from: transport.connectionInfo(of: handle)) == nil
+                    && gate.admitsRelay(request, from: transport.connectionInfo(of: handle))
+        else { return responder.rejectUnprovenPeer(on: handle) }
         if let level = request.peerLevel, OlderPeers.includes(level) {
-            return root.responder.rejectPeer(handle, .upgradeUnfinished, OlderPeers.upgradeStep)
+            return responder.rejectPeer(handle, .upgradeUnfinished, OlderPeers.upgradeStep)
         }
         guard request.method == .post, let message = try? RelayMessage(decoding: request.body) else {
-            return root.responder.rejectPeer(
+            return responder.rejectPeer(
                 handle, .badRequest, "the body is not a relayed request")
         }
         guard message.cluster == memberList.cluster, message.recipient == memberList.localID else {
-            return root.responder.rejectPeer(
+            return responder.rejectPeer(
                 handle, .misdirectedHost, "the request is for another node")
         }
-        http.recordRelayMessage(message.id)
+        transport.recordRelayMessage(message.id)
         guard let content = message.content else {
-            http.closeRelayed(message.id, clientClosed: !message.isMonitored)
+            transport.closeRelayed(message.id, clientClosed: !message.isMonitored)
             guard message.isMonitored, message.id.number == RelayMessage.heartbeatNumber else {
-                return http.respond(to: handle, Response(status: 204))
+                return transport.respond(to: handle, Response(status: 204))
             }
-            let report: [UInt8] = http.report(to: message.id.process).encode()
-            return http.respond(
+            let report: [UInt8] = transport.report(to: message.id.process).encode()
+            return transport.respond(
                 to: handle, Response(status: 200, contentType: "application/octet-stream", body: report))
         }
         let origin: RelayOrigin = RelayOrigin(
             id: message.id, handle: handle, client: content.client, hold: content.hold, write: content.write,
-            isMonitored: message.isMonitored && !http.isOnChannel(handle))
+            isMonitored: message.isMonitored && !transport.isOnChannel(handle))
         if NamespacePath(content.request.path).map({ RestorePlan.isRoute($0.rest) }) == true {
-            http.setOrigin(origin)
-            return rootRouter.route(content.request, on: handle)
+            transport.setOrigin(origin)
+            return root.route(content.request, on: handle)
         }
         guard let replica = host.loops[content.group], replica.status.servesRequests,
             clients.nodeProblem == nil,
@@ -99,19 +109,19 @@ final class PeerRequestRouter: EnvironmentAccess {
             let failure = host.catalogue.values.first { $0.group == content.group }.flatMap(
                 clients.failure(of:))
             let detail = failure.map { "its replica does not work: \($0)" } ?? clients.nodeProblem?.detail
-            return root.responder.rejectPeer(
+            return responder.rejectPeer(
                 handle, .namespaceUnavailable, detail ?? "it has no replica")
         }
         // Another replica can serve the request sooner.
         guard clients.canServe(content.request, replica) else {
-            return root.responder.rejectPeer(
+            return responder.rejectPeer(
                 handle, .namespaceUnavailable, "its replica reaches no leader, or waits for its disk")
         }
         guard root.freshness.isUsable else {
-            return root.responder.rejectPeer(
+            return responder.rejectPeer(
                 handle, .namespaceUnavailable, "it has not caught up after its start")
         }
-        http.setOrigin(origin)
+        transport.setOrigin(origin)
         let pending = NamespaceRequest(
             content.request, on: handle, name: replica.name, scope: .namespace)
         (pending.relayedTo, pending.hasShard) = (content.group, true)

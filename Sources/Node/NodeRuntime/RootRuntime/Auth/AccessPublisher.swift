@@ -19,12 +19,12 @@ final class AccessPublisher: EnvironmentAccess {
     private var nextProposal: Instant = .zero
     private var hasChanged: Bool = false
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        submitter = services.submitter
-        shared = services.shared.access
-        publishedTokens = services.core.keyspace.access.tokens
+    init(core: ReplicaCore, submitter: CommandSubmitter, access: SharedAccess) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
+        shared = access
+        publishedTokens = core.keyspace.access.tokens
         publish()
         hasChanged = false
     }

@@ -28,7 +28,12 @@ final class AuditEndpoint: EnvironmentAccess {
     private static let maxQueries: Int = 16
 
     let environment: NodeEnvironment
-    private let services: RequestServices
+    private let auditTrail: AuditTrail
+    private let responder: Responder
+    private let core: ReplicaCore
+    private let node: any ProcessView
+    private let peerChannel: any PeerChannel
+    private let transport: any ClientTransport
     private let validator: PeerValidator
     private let streamer: StreamManager
     private let start: WallTime
@@ -36,12 +41,20 @@ final class AuditEndpoint: EnvironmentAccess {
     /// Oldest first.
     private var queries: [Query] = []
 
-    init(services: RequestServices, validator: PeerValidator, streamer: StreamManager) {
-        environment = services.environment
-        self.services = services
+    init(
+        core: ReplicaCore, auditTrail: AuditTrail, responder: Responder, node: any ProcessView,
+        peerChannel: any PeerChannel, validator: PeerValidator, streamer: StreamManager
+    ) {
+        self.auditTrail = auditTrail
+        self.responder = responder
+        self.core = core
+        self.node = node
+        self.peerChannel = peerChannel
+        transport = responder.transport
+        environment = core.environment
         self.validator = validator
         self.streamer = streamer
-        start = services.core.wall
+        start = core.wall
     }
 
     var deadline: Instant { queries.isEmpty ? .never : queries[0].deadline }
@@ -51,7 +64,7 @@ final class AuditEndpoint: EnvironmentAccess {
     }
 
     func serve(_ plan: AuditPlan, on handle: RequestHandle) {
-        let (trail, api): (AuditTrail, HTTPAPI) = (services.auditTrail, services.responder.api)
+        let (trail, api): (AuditTrail, HTTPAPI) = (auditTrail, responder.api)
         switch plan.mode {
         case .list(let limit): list(plan, limit: limit, on: handle)
         case .follow(let format, let limit, let wait):
@@ -59,7 +72,7 @@ final class AuditEndpoint: EnvironmentAccess {
                 LogSource(
                     trail, plan.query, after: trail.position(after: plan.query.after),
                     from: plan.query.position, format, api),
-                api.auditStream(format, of: plan, context: services.core.responseContext()),
+                api.auditStream(format, of: plan, context: core.responseContext()),
                 limit: limit, wait: wait, plan.traits, on: handle)
         }
     }
@@ -68,21 +81,21 @@ final class AuditEndpoint: EnvironmentAccess {
         let peers: [MemberList.Member] = plan.isLocal ? [] : memberList.peers
         guard peers.isEmpty || queries.count < Self.maxQueries else {
             let detail: String = "this node is already collecting \(Self.maxQueries) lists of audit records"
-            return services.responder.reject(handle, .overloaded, plan.traits, detail: detail)
+            return responder.reject(handle, .overloaded, plan.traits, detail: detail)
         }
         let name: String = configuration.name
         var query: Query = Query(
             handle: handle, deadline: now + Self.timeout,
             list: MergedAudit(plan, limit: limit, nodes: [name] + peers.map(\.name)))
-        query.list.removed = services.core.keyspace.memberList.all.filter { $0.role == .leaver }.map(\.name)
+        query.list.removed = core.keyspace.memberList.all.filter { $0.role == .leaver }.map(\.name)
         query.list.add(page(for: query.list.request(to: name)), from: name)
-        for peer in peers where !services.shared.isPartitioned(memberList.localID, from: peer.id) {
+        for peer in peers where !node.isPartitioned(memberList.localID, from: peer.id, at: now) {
             lastNumber += 1
             let body: [UInt8] =
                 validator.queryBody(from: memberList.localID, to: peer.id) + [UInt8(ascii: "\n")]
                 + query.list.request(to: peer.name).encoded
             let url: String = peer.url + Self.peerPath + validator.historyQuery
-            if services.peerChannel.post(.send(peer: peer.id, batch: lastNumber, url: url, body: body)) {
+            if peerChannel.post(.send(peer: peer.id, batch: lastNumber, url: url, body: body)) {
                 query.pending[lastNumber] = peer.name
             }
         }
@@ -90,7 +103,7 @@ final class AuditEndpoint: EnvironmentAccess {
     }
 
     private func page(for request: AuditPageRequest) -> [UInt8] {
-        services.auditTrail.page(for: request, start: start).encoded(for: request, services.responder.api)
+        auditTrail.page(for: request, start: start).encoded(for: request, responder.api)
     }
 
     /// The body's first line names the two nodes, and the second is an ``AuditPageRequest``.
@@ -98,13 +111,13 @@ final class AuditEndpoint: EnvironmentAccess {
         var head: Request = request
         head.body = Array(request.body.prefix { $0 != UInt8(ascii: "\n") })
         guard let peer = validator.sender(in: head), memberList.member(peer) != nil else {
-            return services.responder.rejectPeer(handle, .misdirectedHost, "the request is for another node")
+            return responder.rejectPeer(handle, .misdirectedHost, "the request is for another node")
         }
         guard !validator.rejectsHistory(of: request, from: peer, on: handle) else { return }
         guard let wanted = AuditPageRequest(decoding: request.body.dropFirst(head.body.count + 1)) else {
-            return services.responder.rejectPeer(handle, .badRequest, "the body is not a query for records")
+            return responder.rejectPeer(handle, .badRequest, "the body is not a query for records")
         }
-        services.transport.respond(
+        transport.respond(
             to: handle, Response(status: 200, contentType: "application/json", body: page(for: wanted)))
     }
 
@@ -134,9 +147,9 @@ final class AuditEndpoint: EnvironmentAccess {
     }
 
     private func finish(_ query: Query) {
-        guard services.transport.isWaiting(query.handle) else { return }
-        services.responder.send(
+        guard transport.isWaiting(query.handle) else { return }
+        responder.send(
             query.handle,
-            query.list.response(services.responder.api, context: services.core.responseContext()))
+            query.list.response(responder.api, context: core.responseContext()))
     }
 }

@@ -12,13 +12,16 @@ final class AuditPublisher: EnvironmentAccess {
     private let auditFile: AuditFile?
     private var publishedPosition: UInt64 = 0
 
-    init(services: RequestServices) {
-        environment = services.environment
-        auditor = services.auditor
-        streams = services.streams
-        gate = services.gate
-        auditTrail = services.auditTrail
-        auditFile = services.shared.auditFile
+    init(
+        environment: NodeEnvironment, auditor: AuditRecorder, streams: Streams, gate: ConnectionGate,
+        auditTrail: AuditTrail, auditFile: AuditFile?
+    ) {
+        self.environment = environment
+        self.auditor = auditor
+        self.streams = streams
+        self.gate = gate
+        self.auditTrail = auditTrail
+        self.auditFile = auditFile
     }
 
     func recordRejections() { if gate.hasRejections { auditor.recordEarlyRejections() } }

@@ -27,12 +27,15 @@ final class AuthBootstrapper: EnvironmentAccess {
     /// The version of the users for which a step was last tried, and when to try again.
     private var attempt: (version: UInt64, retryAt: Instant)?
 
-    init(services: RequestServices, passwords: PasswordVerifier) {
-        environment = services.environment
-        core = services.core
-        gate = services.gate
-        admission = services.admission
-        submitter = services.submitter
+    init(
+        core: ReplicaCore, gate: ConnectionGate, admission: AdmissionControl, submitter: CommandSubmitter,
+        passwords: PasswordVerifier
+    ) {
+        environment = core.environment
+        self.core = core
+        self.gate = gate
+        self.admission = admission
+        self.submitter = submitter
         self.passwords = passwords
         if configuration.rootPassword == nil, configuration.tls?.cluster == nil { nextCheck = .never }
     }

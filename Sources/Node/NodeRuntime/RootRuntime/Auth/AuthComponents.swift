@@ -8,17 +8,31 @@ struct AuthComponents {
     let largeBodies: LargeBodyScreen
     let passwords: PasswordVerifier
     let auditEndpoint: AuditEndpoint
+    let joinEndpoint: JoinEndpoint
 
     init(
-        services: RequestServices, network: NetworkComponents, replica: HostedReplica,
+        base: BaseComponents, network: NetworkComponents, handlers: RequestHandlers,
         process: ProcessResources
     ) {
-        passwords = PasswordVerifier(services: services)
-        logins = IdentityLogins(services: services)
+        passwords = PasswordVerifier(
+            core: base.core, passwords: process.main.passwords, admission: base.admission,
+            responder: base.responder)
+        logins = IdentityLogins(
+            core: base.core, submitter: base.submitter, admissionHost: base.admissionHost,
+            responder: base.responder, admission: base.admission)
         issuer = CredentialIssuer(
-            services: services, passwords: passwords, logins: logins, writes: replica.writes)
-        largeBodies = LargeBodyScreen(services: services, http: process.http)
+            core: base.core, responder: base.responder, passwords: passwords, logins: logins,
+            writes: handlers.writes)
+        joinEndpoint = JoinEndpoint(
+            core: base.core, responder: base.responder, permissions: base.permissions, quorum: base.quorum,
+            admissionHost: base.admissionHost, writes: handlers.writes,
+            secrets: JoinEndpoint.Secrets(serverSecrets: base.shared.serverSecrets, issuer: issuer))
+        largeBodies = LargeBodyScreen(
+            core: base.core, doctor: base.doctor, responder: base.responder, permissions: base.permissions,
+            http: process.http)
         auditEndpoint = AuditEndpoint(
-            services: services, validator: network.validator, streamer: replica.streamer)
+            core: base.core, auditTrail: process.main.auditTrail, responder: base.responder,
+            node: base.shared.node, peerChannel: base.peerChannel, validator: network.validator,
+            streamer: handlers.streamer)
     }
 }

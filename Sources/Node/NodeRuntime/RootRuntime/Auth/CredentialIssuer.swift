@@ -20,15 +20,16 @@ final class CredentialIssuer: EnvironmentAccess {
     private let writes: WriteHandler
 
     init(
-        services: RequestServices, passwords: PasswordVerifier, logins: IdentityLogins, writes: WriteHandler
+        core: ReplicaCore, responder: Responder, passwords: PasswordVerifier, logins: IdentityLogins,
+        writes: WriteHandler
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
         self.passwords = passwords
         self.logins = logins
-        responder = services.responder
+        self.responder = responder
         self.writes = writes
     }
 

@@ -17,13 +17,16 @@ final class LargeBodyScreen: EnvironmentAccess {
     private let responder: Responder
     private let permissions: PermissionChecker
 
-    init(services: RequestServices, http: HTTPTransport) {
-        environment = services.environment
-        core = services.core
-        doctor = services.doctor
+    init(
+        core: ReplicaCore, doctor: Doctor, responder: Responder, permissions: PermissionChecker,
+        http: HTTPTransport
+    ) {
+        environment = core.environment
+        self.core = core
+        self.doctor = doctor
         self.http = http
-        responder = services.responder
-        permissions = services.permissions
+        self.responder = responder
+        self.permissions = permissions
     }
 
     /// Checks the credentials of requests with large bodies before the rest is buffered.

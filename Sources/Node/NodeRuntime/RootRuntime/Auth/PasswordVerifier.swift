@@ -25,12 +25,12 @@ final class PasswordVerifier: EnvironmentAccess, AccessAuthority {
     private var clients: [UInt64: WaitingClient] = [:]
     private var nextSweep: Instant = .zero
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        cache = services.shared.mainLoop.passwords
-        scheduler = services.admission.scheduler
-        maxMemory = services.responder.api.settings.limits.passwordHashBytes
+    init(core: ReplicaCore, passwords: PasswordCache, admission: AdmissionControl, responder: Responder) {
+        environment = core.environment
+        self.core = core
+        cache = passwords
+        scheduler = admission.scheduler
+        maxMemory = responder.api.settings.limits.passwordHashBytes
     }
 
     var rootAccess: Access? { nil }

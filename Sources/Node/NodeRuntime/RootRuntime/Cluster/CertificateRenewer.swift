@@ -32,10 +32,10 @@ final class CertificateRenewer: EnvironmentAccess {
     /// The CAs for which the pause has grown.
     private var wanted: [String] = []
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        submitter = services.submitter
+    init(core: ReplicaCore, submitter: CommandSubmitter) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
     }
 
     /// Needs no deadline, because gossip wakes every node that has peers, and the metrics sampler all others.

@@ -36,14 +36,17 @@ final class DiscoveryHandler: EnvironmentAccess {
     /// The search for a running cluster. Set only while this node waits to bootstrap and has no data.
     private var search: DiscoveryWatch?
 
-    init(services: RequestServices, validator: PeerValidator) {
+    init(
+        core: ReplicaCore, gate: ConnectionGate, responder: Responder, permissions: PermissionChecker,
+        validator: PeerValidator
+    ) {
         self.validator = validator
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        gate = services.gate
-        responder = services.responder
-        permissions = services.permissions
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        self.gate = gate
+        self.responder = responder
+        self.permissions = permissions
     }
 
     var hasFoundCluster: Bool { search?.hasFoundCluster == true }

@@ -17,13 +17,13 @@ final class GossipDriver: EnvironmentAccess {
     private var mayHaveProbes: Bool = false
 
     init(
-        services: RequestServices, faultControl: FaultControl?, peerSender: PeerSender,
-        transitions: TransitionRecorder
+        environment: NodeEnvironment, datagrams: DatagramTransport, clocks: ClockService,
+        faultControl: FaultControl?, peerSender: PeerSender, transitions: TransitionRecorder
     ) {
-        environment = services.environment
-        datagrams = services.datagrams
+        self.environment = environment
+        self.datagrams = datagrams
         self.faultControl = faultControl
-        clocks = services.clocks
+        self.clocks = clocks
         self.peerSender = peerSender
         self.transitions = transitions
     }

@@ -25,17 +25,26 @@ final class JoinEndpoint: EnvironmentAccess {
     private let issuer: CredentialIssuer
     private let writes: WriteHandler
 
-    init(services: RequestServices, issuer: CredentialIssuer, writes: WriteHandler) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        inFlight = services.inFlight
-        responder = services.responder
-        permissions = services.permissions
-        quorum = services.quorum
-        reads = services.admissionHost
-        credentials = services.shared.serverSecrets
-        self.issuer = issuer
+    /// What a joining node receives.
+    struct Secrets {
+        let serverSecrets: TLSCredentials?
+        let issuer: CredentialIssuer
+    }
+
+    init(
+        core: ReplicaCore, responder: Responder, permissions: PermissionChecker, quorum: QuorumMonitor,
+        admissionHost: AdmissionAdapter, writes: WriteHandler, secrets: Secrets
+    ) {
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        inFlight = responder.inFlight
+        self.responder = responder
+        self.permissions = permissions
+        self.quorum = quorum
+        reads = admissionHost
+        credentials = secrets.serverSecrets
+        issuer = secrets.issuer
         self.writes = writes
     }
 
@@ -96,7 +105,7 @@ final class JoinEndpoint: EnvironmentAccess {
         inFlight.last(on: handle)?.audit(member: join.action.name)
         var action: JoinCluster = join.action
         action.token = id
-        action.unreachable = quorum.doubtfulMembers
+        action.unreachable = quorum.health.doubtful
         if let key = join.publicKey {
             action.key = try fingerprint(of: key)
             _ = try host(of: action.url)

@@ -11,10 +11,10 @@ final class MemberBootstrapper: EnvironmentAccess {
     /// The earliest time to propose the initial member list again.
     private var nextBootstrap = Instant.zero
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        submitter = services.submitter
+    init(core: ReplicaCore, submitter: CommandSubmitter) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
     }
 
     /// When this node, as leader, should propose the initial member list.

@@ -17,12 +17,15 @@ final class NodeLocator: PeerLocator, EnvironmentAccess {
     private let peerAuth: PeerAuthenticator
     private var resolver: DNSResolver
 
-    init(services: RequestServices, slots: PeerSlots, peerAuth: PeerAuthenticator, resolver: DNSResolver) {
-        environment = services.environment
+    init(
+        environment: NodeEnvironment, datagrams: DatagramTransport, peerChannel: any PeerChannel,
+        serverSecrets: TLSCredentials?, slots: PeerSlots, peerAuth: PeerAuthenticator, resolver: DNSResolver
+    ) {
+        self.environment = environment
         self.slots = slots
-        datagrams = services.datagrams
-        peerChannel = services.peerChannel
-        serverSecrets = services.shared.serverSecrets
+        self.datagrams = datagrams
+        self.peerChannel = peerChannel
+        self.serverSecrets = serverSecrets
         self.peerAuth = peerAuth
         self.resolver = resolver
     }

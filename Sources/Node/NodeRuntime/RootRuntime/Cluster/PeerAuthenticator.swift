@@ -37,13 +37,16 @@ final class PeerAuthenticator: EnvironmentAccess {
     private var hasNewPeers: Bool = false
     private var applied = PeerAuthenticationInputs()
 
-    init(services: RequestServices, formatLevels: FormatLevelManager) {
-        environment = services.environment
-        core = services.core
-        gate = services.gate
-        admission = services.admission
-        datagrams = services.datagrams
-        peerChannel = services.peerChannel
+    init(
+        core: ReplicaCore, gate: ConnectionGate, admission: AdmissionControl, datagrams: DatagramTransport,
+        peerChannel: any PeerChannel, formatLevels: FormatLevelManager
+    ) {
+        environment = core.environment
+        self.core = core
+        self.gate = gate
+        self.admission = admission
+        self.datagrams = datagrams
+        self.peerChannel = peerChannel
         // The recorded level outlasts a log that was lost.
         startedWithState = core.raft.lastIndex > .zero || !OlderPeers.includes(formatLevels.persistedLevel)
         // Requests may arrive before the first update.

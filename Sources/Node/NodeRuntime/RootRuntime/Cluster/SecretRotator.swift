@@ -23,11 +23,11 @@ final class SecretRotator: EnvironmentAccess {
     private var nextProposal: Instant = .zero
     private var dueSince: Instant?
 
-    init(services: RequestServices) {
-        environment = services.environment
-        core = services.core
-        gate = services.gate
-        submitter = services.submitter
+    init(core: ReplicaCore, gate: ConnectionGate, submitter: CommandSubmitter) {
+        environment = core.environment
+        self.core = core
+        self.gate = gate
+        self.submitter = submitter
     }
 
     /// Needs no deadline, because gossip wakes every node that has peers, and the metrics sampler all others.

@@ -17,7 +17,11 @@ final class ClusterMetricsEndpoint: EnvironmentAccess {
     private static let maxAge: Instant.TimeAmount = .seconds(2)
 
     let environment: NodeEnvironment
-    private let services: RequestServices
+    private let node: any ProcessView
+    private let peerChannel: any PeerChannel
+    private let responder: Responder
+    private let transport: any ClientTransport
+    private let core: ReplicaCore
     private let validator: PeerValidator
     private let history: () -> MetricsHistory
     private var lastNumber: UInt64 = ClusterMetricsEndpoint.queryNumbers.lowerBound
@@ -28,9 +32,16 @@ final class ClusterMetricsEndpoint: EnvironmentAccess {
     private var result: ClusterMetrics = ClusterMetrics()
     private var expiry: Instant = .zero
 
-    init(services: RequestServices, validator: PeerValidator, history: @escaping () -> MetricsHistory) {
-        environment = services.environment
-        self.services = services
+    init(
+        core: ReplicaCore, node: any ProcessView, peerChannel: any PeerChannel, responder: Responder,
+        validator: PeerValidator, history: @escaping () -> MetricsHistory
+    ) {
+        self.node = node
+        self.peerChannel = peerChannel
+        self.responder = responder
+        transport = responder.transport
+        self.core = core
+        environment = core.environment
         self.validator = validator
         self.history = history
     }
@@ -53,11 +64,11 @@ final class ClusterMetricsEndpoint: EnvironmentAccess {
         result.nodes = [configuration.name: .history(history().jsonText)]
         for peer in memberList.peers {
             result.nodes[peer.name] = .unreachable
-            if services.shared.isPartitioned(memberList.localID, from: peer.id) { continue }
+            if node.isPartitioned(memberList.localID, from: peer.id, at: now) { continue }
             lastNumber += 1
             let body: [UInt8] = validator.queryBody(from: memberList.localID, to: peer.id)
             let url: String = peer.url + Self.peerPath + validator.historyQuery
-            if services.peerChannel.post(.send(peer: peer.id, batch: lastNumber, url: url, body: body)) {
+            if peerChannel.post(.send(peer: peer.id, batch: lastNumber, url: url, body: body)) {
                 pending[lastNumber] = peer.name
             }
         }
@@ -66,10 +77,10 @@ final class ClusterMetricsEndpoint: EnvironmentAccess {
     /// Responds to a peer's request for this node's history.
     func respondToPeer(_ request: Request, on handle: RequestHandle) {
         guard let peer = validator.sender(in: request), memberList.member(peer) != nil else {
-            return services.responder.rejectPeer(handle, .misdirectedHost, "the request is for another node")
+            return responder.rejectPeer(handle, .misdirectedHost, "the request is for another node")
         }
         guard !validator.rejectsHistory(of: request, from: peer, on: handle) else { return }
-        services.transport.respond(
+        transport.respond(
             to: handle, Response(status: 200, contentType: "application/json", body: history().jsonText))
     }
 
@@ -98,9 +109,9 @@ final class ClusterMetricsEndpoint: EnvironmentAccess {
         pending = [:]
         deadline = .never
         for (handle, traits) in waiting {
-            let response: Response = services.responder.api.render(
-                cluster: result, traits: traits, context: services.core.responseContext())
-            services.responder.send(handle, response)
+            let response: Response = responder.api.render(
+                cluster: result, traits: traits, context: core.responseContext())
+            responder.send(handle, response)
         }
     }
 }

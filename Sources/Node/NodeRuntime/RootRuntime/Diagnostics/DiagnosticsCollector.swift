@@ -22,7 +22,7 @@ final class DiagnosticsCollector: EnvironmentAccess {
     private let trail: TransitionLog
     private let datagrams: DatagramTransport
     private let faultControl: FaultControl?
-    private let lagTracker: ReplicaLagTracker
+    private let health: MemberHealth
     private let sources: Sources
     private let calls: NodeScheduler
     private let auditFile: AuditFile?
@@ -41,18 +41,35 @@ final class DiagnosticsCollector: EnvironmentAccess {
         var peerVersion: (Int) -> String?
     }
 
-    init(services: RequestServices, sources: Sources) {
-        environment = services.environment
-        core = services.core
-        gate = services.gate
-        doctor = services.doctor
-        metrics = services.metrics
-        trail = services.trail
-        datagrams = services.datagrams
-        faultControl = services.shared.mainLoop.faultControl
-        lagTracker = services.lagTracker
-        calls = services.shared.scheduler
-        auditFile = services.shared.auditFile
+    /// The components that have watched the root replica.
+    struct Observers {
+        let doctor: Doctor
+        let metrics: NodeMetrics
+        let trail: TransitionLog
+        let health: MemberHealth
+    }
+
+    /// The node's own parts that are checked.
+    struct Process {
+        let gate: ConnectionGate
+        let datagrams: DatagramTransport
+        let faultControl: FaultControl?
+        let scheduler: NodeScheduler
+        let auditFile: AuditFile?
+    }
+
+    init(core: ReplicaCore, sources: Sources, observers: Observers, process: Process) {
+        environment = core.environment
+        self.core = core
+        gate = process.gate
+        doctor = observers.doctor
+        metrics = observers.metrics
+        trail = observers.trail
+        datagrams = process.datagrams
+        faultControl = process.faultControl
+        health = observers.health
+        calls = process.scheduler
+        auditFile = process.auditFile
         self.sources = sources
     }
 
@@ -146,7 +163,7 @@ final class DiagnosticsCollector: EnvironmentAccess {
         guard raft.role == .leader, let leaderSince = core.leaderSince,
             wall.milliseconds - leaderSince.milliseconds > 3_000
         else { return [] }
-        let copies = lagTracker.refresh()
+        let copies = health.refresh()
         return raft.peers.filter { copies.lagging.contains($0.id) }.map { peer in
             // A new leader starts with a match index of zero, whatever the peer's log contains.
             if peer.match == .zero, peer.state != .snapshot {
@@ -247,7 +264,7 @@ final class DiagnosticsCollector: EnvironmentAccess {
             doctor.recordDelay(by: duration, at: now)
         }
         doctor.progress.sample(at: now, cpuTime: .milliseconds(Int(ProcessUsage.cpuTime() * 1_000)))
-        lagTracker.ownHealth = doctor.progress.health
+        health.ownHealth = doctor.progress.health
         doctor.record(datagrams.membership.view(at: now))
         if let auditFile { doctor.recordAuditLosses(total: auditFile.lost, at: now) }
         doctor.sample(

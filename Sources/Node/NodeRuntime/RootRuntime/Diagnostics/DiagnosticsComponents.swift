@@ -14,37 +14,46 @@ struct DiagnosticsComponents {
     let metrics: ClusterMetricsEndpoint
 
     init(
-        services: RequestServices, network: NetworkComponents, replica: HostedReplica,
-        operations: OperationsComponents
+        base: BaseComponents, network: NetworkComponents, handlers: RequestHandlers,
+        operations: OperationsComponents, main: MainLoopServices
     ) {
         let sources = DiagnosticsCollector.Sources(
             process: {
-                operations.resources.stats() + Self.processStats(services) + operations.backups.stats
+                operations.resources.stats() + Self.processStats(base) + operations.backups.stats
             },
             replica: { operations.serviceState.stats + [operations.consistency.stats] },
-            watchers: { replica.watches.counts },
-            rejectedConnections: { services.transport.counters.rejected },
+            watchers: { handlers.watches.counts },
+            rejectedConnections: { base.transport.counters.rejected },
             peerVersion: { network.formatLevels.levels[$0]?.version })
-        collector = DiagnosticsCollector(services: services, sources: sources)
+        collector = DiagnosticsCollector(
+            core: base.core, sources: sources,
+            observers: DiagnosticsCollector.Observers(
+                doctor: base.doctor, metrics: base.metrics, trail: base.trail, health: base.health),
+            process: DiagnosticsCollector.Process(
+                gate: base.gate, datagrams: main.datagrams, faultControl: main.faultControl,
+                scheduler: base.shared.scheduler, auditFile: base.shared.auditFile))
         endpoint = DiagnosticsEndpoint(
-            services: services, validator: network.validator, collector: collector,
-            memoryBreakdown: { operations.resources.memoryBreakdown })
+            core: base.core, gate: base.gate, responder: base.responder, permissions: base.permissions,
+            collector: collector, memoryBreakdown: { operations.resources.memoryBreakdown },
+            peers: DiagnosticsEndpoint.Peers(
+                peerChannel: base.peerChannel, validator: network.validator, faultControl: main.faultControl))
         metrics = ClusterMetricsEndpoint(
-            services: services, validator: network.validator, history: { operations.sampler.history })
+            core: base.core, node: base.shared.node, peerChannel: base.peerChannel, responder: base.responder,
+            validator: network.validator, history: { operations.sampler.history })
     }
 
     /// Returns the diagnostic checks for file descriptors, the clock and certificates.
-    private static func processStats(_ services: RequestServices) -> [any DiagnosticCheck] {
-        let (use, clock) = (ProcessUsage.now(), services.clocks.wallClock)
+    private static func processStats(_ base: BaseComponents) -> [any DiagnosticCheck] {
+        let (use, clock) = (ProcessUsage.now(), base.clocks.wallClock)
         let stats: [any DiagnosticCheck] = [
             DescriptorStats(
                 open: use.descriptors, limit: use.descriptorLimit,
-                connections: services.transport.openConnections,
-                maxConnections: services.transport.maxConnections),
+                connections: base.transport.openConnections,
+                maxConnections: base.transport.maxConnections),
             ClockStats(correction: clock.isWrong ? .microseconds(Int(clock.correction)) : .zero),
         ]
         return stats
-            + (services.shared.serverSecrets?.stats(hasPeers: !services.environment.memberList.peers.isEmpty)
+            + (base.shared.serverSecrets?.stats(hasPeers: !base.environment.memberList.peers.isEmpty)
                 ?? [])
     }
 }

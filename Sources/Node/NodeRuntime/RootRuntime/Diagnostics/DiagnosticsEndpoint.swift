@@ -35,19 +35,26 @@ final class DiagnosticsEndpoint: EnvironmentAccess {
     private var query: PeerHealthQuery?
     private var queryCount: UInt64 = 0
 
+    /// The components that exchange reports with the other nodes.
+    struct Peers {
+        let peerChannel: any PeerChannel
+        let validator: PeerValidator
+        let faultControl: FaultControl?
+    }
+
     init(
-        services: RequestServices, validator: PeerValidator, collector: DiagnosticsCollector,
-        memoryBreakdown: @escaping () -> MemoryBreakdown
+        core: ReplicaCore, gate: ConnectionGate, responder: Responder, permissions: PermissionChecker,
+        collector: DiagnosticsCollector, memoryBreakdown: @escaping () -> MemoryBreakdown, peers: Peers
     ) {
-        environment = services.environment
-        core = services.core
-        transport = services.transport
-        gate = services.gate
-        peerChannel = services.peerChannel
-        faultControl = services.shared.mainLoop.faultControl
-        responder = services.responder
-        permissions = services.permissions
-        self.validator = validator
+        environment = core.environment
+        self.core = core
+        transport = responder.transport
+        self.gate = gate
+        peerChannel = peers.peerChannel
+        faultControl = peers.faultControl
+        self.responder = responder
+        self.permissions = permissions
+        validator = peers.validator
         self.collector = collector
         self.memoryBreakdown = memoryBreakdown
     }

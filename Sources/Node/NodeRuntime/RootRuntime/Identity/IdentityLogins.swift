@@ -39,17 +39,20 @@ final class IdentityLogins: EnvironmentAccess {
     private var codesByIssuer: RequestPacer = RequestPacer(burst: 100, interval: .milliseconds(50))
     private var codesByAddress: RequestPacer = RequestPacer(burst: 30, interval: .milliseconds(200))
 
-    init(services: RequestServices) {
-        environment = services.environment
-        requests = IssuerRequests(environment: services.environment)
-        discovery = IssuerDiscovery(services: services, requests: requests)
-        core = services.core
-        host = services.admissionHost
-        transport = services.transport
-        inFlight = services.inFlight
-        responder = services.responder
-        submitter = services.submitter
-        scheduler = services.admission.scheduler
+    init(
+        core: ReplicaCore, submitter: CommandSubmitter, admissionHost: AdmissionAdapter, responder: Responder,
+        admission: AdmissionControl
+    ) {
+        environment = core.environment
+        requests = IssuerRequests(environment: core.environment)
+        discovery = IssuerDiscovery(core: core, submitter: submitter, requests: requests)
+        self.core = core
+        host = admissionHost
+        transport = responder.transport
+        inFlight = responder.inFlight
+        self.responder = responder
+        self.submitter = submitter
+        scheduler = admission.scheduler
     }
 
     /// Calls `commit`, or responds with a refusal.

@@ -34,10 +34,10 @@ final class IssuerDiscovery: EnvironmentAccess {
     private var nextReview: Instant = .zero
     private var reviewedVersion: UInt64 = 0
 
-    init(services: RequestServices, requests: IssuerRequests) {
-        environment = services.environment
-        core = services.core
-        submitter = services.submitter
+    init(core: ReplicaCore, submitter: CommandSubmitter, requests: IssuerRequests) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
         self.requests = requests
     }
 

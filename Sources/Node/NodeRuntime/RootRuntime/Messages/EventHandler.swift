@@ -18,13 +18,16 @@ final class EventHandler: EnvironmentAccess {
     private let permissions: PermissionChecker
     private let streamer: StreamManager
 
-    init(services: RequestServices, streamer: StreamManager) {
-        environment = services.environment
-        core = services.core
-        datagrams = services.datagrams
-        clocks = services.clocks
-        responder = services.responder
-        permissions = services.permissions
+    init(
+        core: ReplicaCore, datagrams: DatagramTransport, clocks: ClockService, responder: Responder,
+        permissions: PermissionChecker, streamer: StreamManager
+    ) {
+        environment = core.environment
+        self.core = core
+        self.datagrams = datagrams
+        self.clocks = clocks
+        self.responder = responder
+        self.permissions = permissions
         self.streamer = streamer
     }
 

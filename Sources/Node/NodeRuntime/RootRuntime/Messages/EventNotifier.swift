@@ -8,11 +8,11 @@ final class EventNotifier: EnvironmentAccess {
     private let clocks: ClockService
     private let datagrams: DatagramTransport
 
-    init(services: RequestServices) {
-        environment = services.environment
-        streams = services.streams
-        clocks = services.clocks
-        datagrams = services.datagrams
+    init(environment: NodeEnvironment, streams: Streams, clocks: ClockService, datagrams: DatagramTransport) {
+        self.environment = environment
+        self.streams = streams
+        self.clocks = clocks
+        self.datagrams = datagrams
     }
 
     func wakeReaders() {

@@ -1,7 +1,7 @@
+import Backups
 import Messaging
 import NodeServices
 import NodeSettings
-import NodeStorage
 import Primitives
 import ReplicaRuntime
 import Store
@@ -59,19 +59,28 @@ final class LinkLossReporter: EnvironmentAccess {
     private var nextReview: Instant
     private var nextWrite: Instant = .never
 
-    init(services: RequestServices) {
-        (environment, core, inboxes) = (services.environment, services.core, services.inboxes)
-        (outbox, datagrams, submitter) = (services.outbox, services.datagrams, services.submitter)
-        process = services.shared.processID
+    init(
+        core: ReplicaCore, inboxes: LinkInboxes, outbox: Outbox, datagrams: DatagramTransport,
+        submitter: CommandSubmitter, processID: UInt64, workers: NodeWorkers
+    ) {
+        environment = core.environment
+        self.core = core
+        self.inboxes = inboxes
+        self.outbox = outbox
+        self.datagrams = datagrams
+        self.submitter = submitter
+        process = processID
         files = AlternatingFiles(
-            "volatile", in: environment.configuration.dataDirectory,
-            pool: services.shared.workers.maintenance,
+            "volatile", in: core.environment.configuration.dataDirectory,
+            pool: workers.maintenance,
             encode: { $0.encode(into: &$1) }, decode: Risks.read)
         inherited = files.durable() ?? Risks()
         risks = inherited
         nextReview = inherited.inboxes.isEmpty ? .never : .zero
         outbox.losses.formUnion(inherited.inboxes)
-        for id in inherited.lastEvents { datagrams.events.expectEvents(through: id, at: environment.now) }
+        for id in inherited.lastEvents {
+            datagrams.events.expectEvents(through: id, at: core.environment.now)
+        }
         datagrams.links.resumeCausalBroadcasts(at: inherited.causalPosition)
     }
 

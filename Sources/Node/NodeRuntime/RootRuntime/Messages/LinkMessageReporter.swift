@@ -24,9 +24,12 @@ final class LinkMessageReporter: EnvironmentAccess {
     private(set) var deadline: Instant = .never
     private var hasScanned: Bool = false
 
-    init(services: RequestServices) {
-        (environment, core, inboxes) = (services.environment, services.core, services.inboxes)
-        (submitter, process) = (services.submitter, services.shared.processID)
+    init(core: ReplicaCore, inboxes: LinkInboxes, submitter: CommandSubmitter, processID: UInt64) {
+        environment = core.environment
+        self.core = core
+        self.inboxes = inboxes
+        self.submitter = submitter
+        process = processID
     }
 
     func advance() {

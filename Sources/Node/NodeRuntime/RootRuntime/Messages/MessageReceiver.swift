@@ -24,14 +24,17 @@ final class MessageReceiver: EnvironmentAccess, LinkInboxDelegate {
     private let directory: ParticipantDirectory
     private var nextVoterCheck: Instant = .zero
 
-    init(services: RequestServices, directory: ParticipantDirectory) {
-        environment = services.environment
-        core = services.core
-        inboxes = services.inboxes
-        outbox = services.outbox
-        datagrams = services.datagrams
-        tracer = services.tracer
-        clocks = services.clocks
+    init(
+        core: ReplicaCore, inboxes: LinkInboxes, outbox: Outbox, datagrams: DatagramTransport,
+        tracer: RequestTracer, clocks: ClockService, directory: ParticipantDirectory
+    ) {
+        environment = core.environment
+        self.core = core
+        self.inboxes = inboxes
+        self.outbox = outbox
+        self.datagrams = datagrams
+        self.tracer = tracer
+        self.clocks = clocks
         self.directory = directory
     }
 

@@ -13,7 +13,7 @@ import Store
 final class MessageSender: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let quorum: QuorumMonitor
+    private let health: MemberHealth
     private let receiver: MessageReceiver
     private let outbox: Outbox
     private let datagrams: DatagramTransport
@@ -25,23 +25,39 @@ final class MessageSender: EnvironmentAccess {
     private let longPolls: LongPollManager
     private let directory: ParticipantDirectory
 
+    /// The ways by which a message reaches its recipient.
+    struct Routes {
+        let datagrams: DatagramTransport
+        let peerSender: PeerSender
+        let directory: ParticipantDirectory
+        let receiver: MessageReceiver
+    }
+
+    /// The components that serve the sender's request.
+    struct Clients {
+        let responder: Responder
+        let permissions: PermissionChecker
+        let longPolls: LongPollManager
+        let tracer: RequestTracer
+    }
+
     init(
-        services: RequestServices, peerSender: PeerSender, longPolls: LongPollManager,
-        directory: ParticipantDirectory, receiver: MessageReceiver
+        core: ReplicaCore, health: MemberHealth, outbox: Outbox, clocks: ClockService, routes: Routes,
+        clients: Clients
     ) {
-        environment = services.environment
-        core = services.core
-        quorum = services.quorum
-        self.receiver = receiver
-        outbox = services.outbox
-        datagrams = services.datagrams
-        tracer = services.tracer
-        clocks = services.clocks
-        responder = services.responder
-        permissions = services.permissions
-        self.peerSender = peerSender
-        self.longPolls = longPolls
-        self.directory = directory
+        environment = core.environment
+        self.core = core
+        self.health = health
+        receiver = routes.receiver
+        self.outbox = outbox
+        datagrams = routes.datagrams
+        tracer = clients.tracer
+        self.clocks = clocks
+        responder = clients.responder
+        permissions = clients.permissions
+        peerSender = routes.peerSender
+        longPolls = clients.longPolls
+        directory = routes.directory
     }
 
     /// Sends a message. If a recipient is unknown, the node first catches up with the leader, unless it has
@@ -216,7 +232,7 @@ final class MessageSender: EnvironmentAccess {
         if plan.abstraction == .uniform {
             receiver.updateVoters()
             let voters = Set(core.raft.configuration.voters)
-            outcome.awaitsMajority = voters.subtracting(quorum.unreachableMembers).count * 2 <= voters.count
+            outcome.awaitsMajority = voters.subtracting(health.unreachable).count * 2 <= voters.count
         }
         do throws(BroadcastRejection) {
             _ = try datagrams.links.sendBroadcast(

@@ -1,2 +1,0 @@
-#include "CMemory.h"
-// The functions are in the header, to be inlined; a target must have a source.
