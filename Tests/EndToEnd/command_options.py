@@ -64,6 +64,13 @@ def code_of(path: Path) -> str:
     return TEXT.sub(lambda text: " ".join(re.findall(r"\\#?\(([^)]*)", text[0])), path.read_text())
 
 
+def protocols_of(declaration: str, code: str) -> set[str]:
+    """Returns the protocols that a declaration adopts or inherits. Their extensions read options too."""
+    adopted = set(re.findall(r"\w+", declaration.partition(":")[2]))
+    inherited = [line for name in adopted for line in re.findall(rf"(?m)^protocol {name}:.*?(?= where| \{{)", code)]
+    return adopted.union(*(protocols_of(line, code) for line in inherited))
+
+
 def unread_options(sources: str) -> Iterator[str]:
     roots = [Path(sources, "CLI"), Path(sources, "Verification/parley-lab")]
     files = [code_of(path) for root in roots for path in root.rglob("*.swift") if path.name != FORWARDING_FILE]
@@ -73,9 +80,11 @@ def unread_options(sources: str) -> Iterator[str]:
     variables = set(re.findall(r"\b(\w+): (?:\w+\.)*([A-Z]\w+)", code))
     extensions = [(each[2].split(".")[-1], each[3]) for each in types if "extension " in each[0]]
     count = 0
-    for indent, owner, body in (each.groups() for each in types):
+    for each in types:
+        indent, owner, body = each.groups()
         pattern = rf"(?ms)^{indent}    @(?:Option|Flag|Argument|OptionGroup)\b.*?\bvar\s+`?(\w+)`?(?::\s+(\w+))?"
-        scope = body + "".join(text for name, text in extensions if name == owner)
+        adopted = {owner} | protocols_of(each[0].partition("\n")[0], code)
+        scope = body + "".join(text for name, text in extensions if name in adopted)
         holders = [name for name, kind in variables if kind == owner]
         for name, kind in re.findall(pattern, body):
             count += 1
