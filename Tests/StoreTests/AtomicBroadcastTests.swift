@@ -70,6 +70,22 @@ import Testing
         }
     }
 
+    @Test func `a removed node gets no broadcast again, but a later one of its name gets all`() {
+        var store = TimedStore()
+        let members = (1...2).map { ClusterMember(id: NodeID($0), name: "n\($0)", url: "http://n\($0):1") }
+        store.apply(.act(BootstrapMembers { $0.members = members }))
+        for text in ["a", "b"] { store.apply(.announce(Self.said(text))) }
+        let offsets = store.unread(in: "n2").map(\.offset)
+        store.apply(.act(AcknowledgeInbox(inbox: "n2", [offsets[0]])))
+        store.apply(.act(ChangeMembers { $0.specs = [MemberSpec { ($0.name, $0.role) = ("n2", .leaver) }] }))
+        #expect(store.bodies(in: "n2").isEmpty && store.bodies(in: "n1") == ["a", "b"])
+        // It was on its way during the removal.
+        store.apply(.act(AcknowledgeInbox(inbox: "n2", [offsets[1]])))
+        store.apply(
+            .act(ChangeMembers { $0.specs = [MemberSpec { ($0.name, $0.url) = ("n2", "http://n2:2") }] }))
+        #expect(store.bodies(in: "n2") == ["a", "b"])
+    }
+
     @Test(arguments: 1...4) func `each node reads broadcasts and its own messages in log order`(seed: Int)
         throws
     {

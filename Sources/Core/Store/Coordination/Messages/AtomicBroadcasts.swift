@@ -44,7 +44,12 @@ extension Keyspace {
 extension Coordination {
     private var broadcasts: MessageSequence? { value(.broadcasts, as: AtomicBroadcasts.self)?.sequence }
 
-    private func broadcastCursor(of node: String) -> UInt64 { value(RowKey(.broadcastCursor, node)) ?? 0 }
+    private func broadcastCursor(of node: String) -> UInt64 {
+        if let cursor: UInt64 = value(RowKey(.broadcastCursor, node)) { return cursor }
+        // A removed node has lost its cursor, but may still have readers. They must not start again.
+        let members: ClusterMembers? = value(RowKey(.members))
+        return members == nil || members?.member(named: node) != nil ? 0 : broadcasts?.last ?? 0
+    }
 
     mutating func removeBroadcastCursor(of node: String) {
         remove(RowKey(.broadcastCursor, node))
