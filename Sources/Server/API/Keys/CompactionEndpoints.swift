@@ -1,4 +1,4 @@
-// Routes that discard old revisions, and for the settings that limit how many are retained.
+// The routes that discard old revisions, and those that set how many are retained.
 
 import HTTP
 import JSON

@@ -50,7 +50,7 @@ package enum RouteScope: Sendable, Equatable {
             .map { String(decoding: PercentEncoding.decode($0) ?? [], as: UTF8.self)[...] }
     }
 
-    /// A request without a route gets its 404, 405 or `Allow` from whoever serves the most similar route.
+    /// Returns the scope of the most similar route, so that its replica sends the 404, 405 or `Allow`.
     private static func scope(
         ofUnrouted path: [Substring], _ method: HTTP.Method, near routes: [RouteEntry]
     ) -> RouteScope {
