@@ -27,6 +27,9 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     /// A relayed request says when its client's certificate was issued.
     public static let datedCertificates: FormatLevel = FormatLevel(6)
 
+    /// Adds groups that carry several shards, and moves of shards between groups.
+    public static let sharedGroups: FormatLevel = FormatLevel(6)
+
     /// The highest level that this build reads.
     public static let newest: FormatLevel = FormatLevel(6)
 

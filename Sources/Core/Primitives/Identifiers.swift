@@ -61,15 +61,18 @@ public struct Revision: Counter {
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// Identifies a Raft group. A node could host several groups, but currently has only one.
+/// Identifies a Raft group.
 public struct GroupID: Counter {
     /// The numeric value.
     public let rawValue: UInt64
     /// Creates a group ID.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
-    /// The only Raft group that clusters currently have.
+    /// The root group, which all members belong to.
     public static let first = GroupID(1)
 }
+
+/// Identifies a shard for as long as it exists. A shard that began in a group of its own has that group's ID.
+public typealias ShardID = GroupID
 
 /// Identifies a cluster, so that nodes, files and messages from another cluster are rejected.
 public struct ClusterID: Counter {

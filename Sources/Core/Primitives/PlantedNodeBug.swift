@@ -21,6 +21,10 @@ public enum PlantedNodeBug: String, Sendable {
     case skipsReauthorization
     /// A lock's waiter gets no lease, so it outlives its client.
     case waitersNeverExpire
+    /// The source of a move goes on applying a shard's writes after its seal.
+    case sealedShardAcceptsWrites
+    /// The destination of a move serves a shard without its last entries.
+    case activatesIncompleteShard
 }
 
 #if PARLEY_PLANTED

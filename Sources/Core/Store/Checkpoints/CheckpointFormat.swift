@@ -52,6 +52,7 @@ enum CheckpointFormat {
         case footer = 5
         case rows = 6
         case requests = 7
+        case shards = 8
     }
 }
 

@@ -16,6 +16,7 @@ public struct CheckpointReader: Sendable {
     private var buffer: [UInt8] = []
     private var chain = CheckpointChain()
     private var contents = CheckpointContents()
+    private var shards: ShardBlockReader = ShardBlockReader()
     private var lastKind: CheckpointFormat.Kind?
 
     /// Whether the file may end as `etcdctl snapshot save` writes it: with zeros up to a multiple of 512
@@ -57,10 +58,14 @@ public struct CheckpointReader: Sendable {
             buffer = []
         }
         guard lastKind == .footer, buffer.isEmpty, let header else { throw .truncated }
-        guard let keyspace = contents.keyspace(header, limits) else {
+        guard var keyspace = contents.keyspace(header, limits) else {
             throw .corrupt(
                 offset: verifiedBytes, reason: "the revision history does not match the stored keys")
         }
+        guard let carried = try? shards.finish() else {
+            throw .corrupt(offset: verifiedBytes, reason: "a shard is incomplete")
+        }
+        keyspace.shards = carried
         return keyspace
     }
 
@@ -106,7 +111,8 @@ public struct CheckpointReader: Sendable {
         case (nil, .header), (.header, .items), (.header, .history), (.header, .times), (.items, .items),
             (.items, .history), (.items, .times), (.history, .history), (.history, .times),
             (.times, .rows), (.rows, .rows), (.times, .requests), (.rows, .requests),
-            (.requests, .requests), (.times, .footer), (.rows, .footer), (.requests, .footer):
+            (.requests, .requests), (.times, .footer), (.rows, .footer), (.requests, .footer),
+            (.times, .shards), (.rows, .shards), (.requests, .shards), (.shards, .shards), (.shards, .footer):
             true
         default: false
         }
@@ -124,6 +130,7 @@ public struct CheckpointReader: Sendable {
             case .times: try unsafe contents.readTimes(&reader)
             case .rows: try unsafe contents.readRows(&reader)
             case .requests: try unsafe contents.readRequests(&reader)
+            case .shards: try shards.read(unsafe [UInt8](try reader.raw(payload.count)), limits: limits)
             case .footer: try unsafe contents.checkFooter(&reader, file: file)
             }
             try unsafe reader.expectEnd()

@@ -5,7 +5,7 @@ public import Primitives
 /// Equal states produce equal bytes. The writer is a value that owns its copy of the keyspace, so it can run
 /// on any thread.
 public struct CheckpointWriter: Sendable {
-    private enum Stage { case header, items, history, times, rows, requests, footer, done }
+    private enum Stage { case header, items, history, times, rows, requests, shards, footer, done }
 
     private let keyspace: Keyspace
     private let header: CheckpointHeader
@@ -16,6 +16,7 @@ public struct CheckpointWriter: Sendable {
     private var history = HistoryIterator()
     /// The number of request records written.
     private var requestCount = 0
+    private var shards: ShardBlockWriter
 
     /// Starts a checkpoint of `keyspace`. `configuration` is the encoded Raft configuration at the keyspace's
     /// applied index; the store does not interpret it.
@@ -23,6 +24,7 @@ public struct CheckpointWriter: Sendable {
         _ keyspace: Keyspace, cluster: ClusterID, group: GroupID = .first, configuration: [UInt8] = []
     ) {
         self.keyspace = keyspace.withCompleteHistory ?? keyspace
+        shards = ShardBlockWriter(keyspace.shards)
         header = CheckpointHeader(
             cluster: cluster, group: group, index: keyspace.appliedIndex, term: keyspace.appliedTerm,
             configuration: configuration, revision: keyspace.revision,
@@ -56,6 +58,10 @@ public struct CheckpointWriter: Sendable {
             return next()
         case .requests:
             if let chunk = requestBlock() { return chunk }
+            stage = .shards
+            return next()
+        case .shards:
+            if let chunk = shardBlock() { return chunk }
             stage = .footer
             return next()
         case .footer:
@@ -137,6 +143,12 @@ public struct CheckpointWriter: Sendable {
         let range = requestCount..<end
         requestCount = end
         return block(.requests) { requests.encode(range, into: &$0) }
+    }
+
+    private mutating func shardBlock() -> [UInt8]? {
+        var shards: ShardBlockWriter = exchange(&self.shards, with: ShardBlockWriter(CarriedShards()))
+        defer { self.shards = shards }
+        return keyspace.shards.isEmpty ? nil : block(.shards) { shards.writeNext(into: &$0) }
     }
 
     /// Returns the next block of superseded versions and tombstones, or nil if there are no more.

@@ -16,7 +16,8 @@ public import Primitives
 /// | | | 10 idempotency key (sized, then 8 bytes) and another operation, |
 /// | | | 11 fences (a count of 1 to 16, then each lock's kind, name and token) and another
 /// | | | operation, which must not be 10 or 11 |
-/// | then | | the operation's fields, to the end |
+/// | then | | the operation's fields |
+/// | last | 8 | only if 128 is added to the version, the shard's ID, little-endian |
 public struct Command: Sendable, Equatable {
     /// Identifies the client's request.
     public var requestID: RequestID
@@ -30,6 +31,8 @@ public struct Command: Sendable, Equatable {
     public var idempotencyKey: IdempotencyKey?
     /// Set for a relayed write, from the format level ``FormatLevel/writeIDs`` on.
     package var stamp: WriteStamp?
+    /// The carried shard that the command is for; nil for the group's own store.
+    package var address: ShardID?
 
     /// Creates a command.
     public init(
@@ -50,7 +53,8 @@ public struct Command: Sendable, Equatable {
     public func encode() -> [UInt8] {
         let fixedBytes: Int = stamp == nil ? 64 : 64 + WriteStamp.byteCount
         var writer = ByteWriter(capacity: fixedBytes + principal.utf8.count + operation.payloadSize)
-        writer.byte(stamp == nil ? Command.formatVersion : Command.stampedVersion)
+        let version: UInt8 = stamp == nil ? Command.formatVersion : Command.stampedVersion
+        writer.byte(address == nil ? version : version | Command.addressFlag)
         writer.fixed(requestID.high)
         writer.fixed(requestID.low)
         writer.fixed(time.milliseconds)
@@ -62,6 +66,7 @@ public struct Command: Sendable, Equatable {
             writer.fixed(idempotencyKey.fingerprint)
         }
         operation.encode(into: &writer)
+        if let address { writer.fixed(address.rawValue) }
         return writer.take()
     }
 
@@ -84,12 +89,13 @@ public struct Command: Sendable, Equatable {
         }
         self = try result.get()
         stamp = Command.stamp(of: payload)
+        address = Command.address(of: payload)
     }
 
     /// Returns the request id of an encoded command without decoding the rest. Returns nil if the payload is
     /// too short or has another version.
     public static func requestID(of payload: [UInt8]) -> RequestID? {
-        guard payload.count >= 25, payload[0] == formatVersion || payload[0] == stampedVersion else {
+        guard payload.count >= 25, (formatVersion...stampedVersion).contains(payload[0] & ~addressFlag) else {
             return nil
         }
         return unsafe payload.withUnsafeBytes { bytes in

@@ -28,8 +28,10 @@ import Primitives
     }
 
     private init(parsing payload: UnsafeRawBufferPointer) throws {
-        var reader = unsafe RawReader(payload)
-        let version = try unsafe reader.byte()
+        let isAddressed: Bool = unsafe (payload.first ?? 0) & Command.addressFlag != 0
+        let end: Int = isAddressed ? max(1, payload.count - Command.addressBytes) : payload.count
+        var reader = unsafe RawReader(UnsafeRawBufferPointer(start: payload.baseAddress, count: end))
+        let version = try unsafe reader.byte() & ~Command.addressFlag
         guard version == Command.formatVersion || version == Command.stampedVersion else {
             throw CommandError.unknownVersion(version)
         }

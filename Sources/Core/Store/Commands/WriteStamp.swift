@@ -39,7 +39,8 @@ package struct WriteStamp: Sendable, Equatable {
 extension Command {
     /// Returns the stamp of an encoded command without decoding the rest.
     package static func stamp(of payload: [UInt8]) -> WriteStamp? {
-        guard payload.count >= 25 + WriteStamp.byteCount, payload[0] == stampedVersion else { return nil }
+        guard payload.count >= 25 + WriteStamp.byteCount, payload[0] & ~addressFlag == stampedVersion
+        else { return nil }
         return unsafe payload.withUnsafeBytes { bytes in
             var reader: RawReader = unsafe RawReader(UnsafeRawBufferPointer(rebasing: bytes[25...]))
             return unsafe try? WriteStamp(reading: &reader)

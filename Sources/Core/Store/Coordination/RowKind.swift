@@ -223,6 +223,8 @@ public enum RowKind: UInt8, Sendable {
 
     /// A namespace, keyed by name.
     case namespace = 121
+    /// A group that carries shards, keyed by its ID.
+    case carrier = 137
     /// The name of a deleted namespace; from level 6 with the time of its creation.
     case deletedNamespace = 122
     /// The highest Raft group ID ever assigned; a single row.

@@ -74,6 +74,10 @@ extension Keyspace {
             hash.add(record)
             return true
         }
+        for record in shards.all.map(\.record) + [shards.own].compactMap(\.self) {
+            unsafe record.encoded.withUnsafeBytes { unsafe hash.add($0) }
+        }
+        for shard in shards.all { hash.add(shard.keyspace.digest &+ UInt64(shard.receivedBytes)) }
         return hash.value
     }
 }

@@ -54,6 +54,7 @@ extension Keyspace {
     }
 
     private mutating func dropOldClusterState() {
+        shards = CarriedShards()
         dropHistory()
         setMirroredVersion(nil)
         for user in access.revokedLogins.keys { setRevokedLogins(nil, of: user) }

@@ -72,6 +72,8 @@ public struct Keyspace: Sendable {
     var relayedWrites: DuplicateFilter = DuplicateFilter()
     /// The replicated state other than keys and values.
     public internal(set) var coordination: Coordination
+    /// In the store of a group, the shards that the group carries.
+    package var shards: CarriedShards = CarriedShards()
     private let addressOnly = AddressOnlyMarker()
 
     /// Creates an empty store that follows the rules of `level`.

@@ -164,7 +164,7 @@ extension ActionResult {
 enum ActionTable {
     private static let families: [[any Action.Type]] = [
         [ApplyKeyOperations.self, CreateSession.self],
-        [TrimRequestOutcomes.self],
+        [TrimRequestOutcomes.self, ChangeShard.self],
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
         TopicActions.all, ServiceActions.all, [GrantGrace.self, RenewWaiters.self, SuspendWaiter.self],

@@ -32,6 +32,8 @@ package struct MemoryUsage: Sendable, Equatable {
         set { bytes[category] = newValue }
     }
 
+    mutating func add(_ other: MemoryUsage) { bytes.merge(other.bytes, uniquingKeysWith: +) }
+
     package var total: Int { bytes.values.reduce(0, +) }
 }
 
@@ -90,11 +92,16 @@ struct RowFootprint: Sendable, Equatable {
 
 extension Keyspace {
     /// The approximate size in bytes of the keys, revision history and coordination rows, without their
-    /// overhead in memory.
-    package var stateBytes: Int { logicalBytes + historyBytes + coordination.byteCount }
+    /// overhead in memory. Like the following sizes, it includes the carried shards.
+    package var stateBytes: Int {
+        logicalBytes + historyBytes + coordination.byteCount + shards.total { $0.stateBytes }
+    }
 
     /// The approximate size of a checkpoint.
-    package var checkpointBytes: Int { stateBytes + 24 * (count + requests.count) }
+    package var checkpointBytes: Int {
+        let own: Int = logicalBytes + historyBytes + coordination.byteCount + 24 * (count + requests.count)
+        return shards.all.reduce(own) { $0 + $1.keyspace.checkpointBytes + $1.receivedBytes }
+    }
 
     /// The memory that the replicated state uses. Takes constant time. The history's share can differ between
     /// replicas.
@@ -116,6 +123,11 @@ extension Keyspace {
         usage[.requestOutcomes] =
             requests.count * MemoryLayout<RequestRecord>.stride + relayedWrites.byteCount
         usage[.coordination] = rows[.access] + rows[.other] + access.tokens.byteCount
+        for slot in shards.all.indices where !shards.isCopyOfOwn(slot) {
+            usage.add(shards.all[slot].keyspace.memoryUsage)
+            // The received bytes are kept beside the records that were read from them.
+            usage[.keys] += 2 * shards.all[slot].receivedBytes
+        }
         return usage
     }
 }

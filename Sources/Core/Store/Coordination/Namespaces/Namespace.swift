@@ -43,7 +43,10 @@ package struct RestoredGroup: FieldCodable, Equatable {
     }
 }
 
-/// A store with its own Raft group, on some of the cluster's nodes: a namespace, or one of its shards.
+/// An entry of the catalogue: a namespace or one of its shards, with the Raft group that has it.
+///
+/// A group that carries several shards has an entry of its own, named `NAMESPACE@GROUP`. Its shards repeat
+/// that entry's placement.
 package struct Namespace: FieldCodable, Equatable {
     package static let defaultName = "default"
     package static let nameRule =
@@ -81,6 +84,7 @@ package struct Namespace: FieldCodable, Equatable {
     package var maxBytes: Int = 0
     /// The zone that should have a replica and the leader; empty for none.
     package var leaderZone: String = ""
+    package var residence: Residence = Residence()
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -92,7 +96,8 @@ package struct Namespace: FieldCodable, Equatable {
         try f.hidden(&lastReplicaID)
         try f.hidden(&version)
         try f.hidden(&settledVersion)
-        try f.hidden(&isReady, extendedBy: &restored, unless: RestoredGroup())
+        try f.hidden(
+            &isReady, extendedBy: &restored, unless: RestoredGroup(), and: &residence, unless: Residence())
         try f.hidden(&continuesCounters, extendedBy: &isRestoring, unless: false)
         try f.hidden(&createdAt)
         try f.hidden(&sharding)
@@ -182,17 +187,28 @@ package struct NamespaceChange: ActionResult, FieldCodable {
 
 extension RowKey {
     /// Whether the row is a namespace in the catalogue, or the restore of one.
-    package var isNamespace: Bool { kind == .namespace || kind == .restoreJob }
+    package var isNamespace: Bool { kind == .namespace || kind == .carrier || kind == .restoreJob }
     /// Whether the row says where or under which history the cluster is backed up.
     package var isAboutBackups: Bool { kind == .backupSetting || kind == .backupBranch }
 }
 
 extension Keyspace {
-    package func namespace(_ name: String) -> Namespace? { coordination.value(RowKey(.namespace, name)) }
+    /// Returns the entry of a namespace without shards, of a shard, or of a carrier.
+    package func namespace(_ name: String) -> Namespace? {
+        shard(named: name) ?? Namespace.carrierID(in: name).flatMap(carrier).flatMap { $0.name == name ? $0 : nil }
+    }
+
+    func shard(named name: String) -> Namespace? {
+        let stored: Namespace? = coordination.value(RowKey(.namespace, name))
+        return stored.map { $0.isCarried ? $0.placed(in: carrier($0.group)) : $0 }
+    }
 
     /// Returns the catalogue entries in name order. A sharded namespace has one for each shard.
     package func namespaces(after cursor: String? = nil, limit: Int = .max) -> [Namespace] {
-        coordination.resources(.namespace, after: cursor, limit: limit)
+        let stored: [Namespace] = coordination.resources(.namespace, after: cursor, limit: limit)
+        guard stored.contains(where: \.isCarried) else { return stored }
+        let byGroup: [GroupID: Namespace] = Dictionary(uniqueKeysWithValues: carriers.map { ($0.group, $0) })
+        return stored.map { $0.isCarried ? $0.placed(in: byGroup[$0.group]) : $0 }
     }
 
     /// The highest group ID ever assigned. A lower ID that no namespace has belongs to a deleted group.
@@ -206,14 +222,15 @@ extension Keyspace {
         return id
     }
 
+    /// The placement of a carried shard is not stored: change that of its carrier.
     mutating func set(_ namespace: Namespace) {
-        let key = RowKey(.namespace, namespace.name)
-        coordination.set(key, namespace)
+        let key: RowKey = namespace.row
+        coordination.set(key, namespace.isCarried ? namespace.placed(in: Namespace()) : namespace)
         coordination.notifications.append(.changed(key))
     }
 
     mutating func remove(_ namespace: Namespace) {
-        let key: RowKey = RowKey(.namespace, namespace.name)
+        let key: RowKey = namespace.row
         coordination.remove(key)
         coordination.remove(RowKey(.quotaReport, namespace.name))
         coordination.notifications.append(.changed(key))
@@ -225,7 +242,7 @@ extension Keyspace {
             coordination.remove(OwnerLabel.row(.namespace, each))
         }
         let createdAt: WallTime? = shards(of: name).map(\.createdAt).min()
-        for shard in shards(of: name) { remove(shard) }
+        for entry in shards(of: name) + carriers(of: name) { remove(entry) }
         removeRestoreJob(of: name)
         suspendGrants(on: name)
         guard !hasForgottenNamespaces else { return }

@@ -2,8 +2,8 @@ import Primitives
 
 /// How a namespace's keys, locks and queues are divided among its shards. It is fixed at creation.
 ///
-/// Each shard is a catalogue entry of its own, named `NAME.INDEX`, so it is placed, moved and backed up like
-/// a namespace without shards.
+/// Each shard is a catalogue entry of its own, named `NAME.INDEX`, so it is backed up like a namespace
+/// without shards.
 package struct Sharding: FieldCodable, Equatable {
     package static let counts = 1...256, depths = 1...16
 
@@ -57,6 +57,7 @@ package struct Sharding: FieldCodable, Equatable {
 extension Namespace {
     /// Splits `NAME.INDEX` into its parts. The index is nil if the text names no shard.
     package static func split(_ name: String) -> (namespace: String, shard: Int?) {
+        if carrierID(in: name) != nil { return (String(name.prefix { $0 != "@" }), nil) }
         guard let dot = name.utf8.lastIndex(of: UInt8(ascii: ".")) else { return (name, nil) }
         let digits = name[name.utf8.index(after: dot)...]
         guard let index = Int(digits), index >= 0, String(index) == digits else { return (name, nil) }
@@ -71,8 +72,8 @@ extension Keyspace {
     /// Returns the catalogue entries of a namespace in shard order, or the entry of the one shard that `name`
     /// names. The result is empty if there is none.
     package func shards(of name: String) -> [Namespace] {
-        if let entry = namespace(name) { return [entry] }
-        guard let sharding = namespace("\(name).0")?.sharding else { return [] }
-        return (0..<sharding.count).compactMap { namespace(sharding.name(ofShard: $0, in: name)) }
+        if let entry = shard(named: name) { return [entry] }
+        guard let sharding = shard(named: "\(name).0")?.sharding else { return [] }
+        return (0..<sharding.count).compactMap { shard(named: sharding.name(ofShard: $0, in: name)) }
     }
 }
