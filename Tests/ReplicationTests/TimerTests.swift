@@ -323,7 +323,7 @@ struct ClusterTimerTests {
         let promised = try #require(fixture.deadline(of: "a", on: fixture.leader))
         fixture.cluster.crash(old)
         let isElected = fixture.cluster.run(upTo: .seconds(20)) {
-            fixture.cluster.leader.map { $0.replica.raft.isReady && $0.replica.timing.term != nil } == true
+            fixture.cluster.leader.map { $0.replica.raft.isReady && $0.replica.upkeep.term != nil } == true
         }
         #expect(isElected)
         let leader = fixture.leader
@@ -345,12 +345,12 @@ struct ClusterTimerTests {
         // The isolated leader sees the lease expire, but can't commit its firing.
         fixture.cluster.isolate(old.id)
         fixture.cluster.run(for: .milliseconds(200))
-        #expect(old.replica.raft.role == .leader && !old.replica.timing.firing.isEmpty)
+        #expect(old.replica.raft.role == .leader && !old.replica.upkeep.firing.isEmpty)
         let isElected = fixture.cluster.run(upTo: .seconds(20)) {
-            fixture.cluster.nodes.contains { $0 !== old && $0.replica.timing.term != nil }
+            fixture.cluster.nodes.contains { $0 !== old && $0.replica.upkeep.term != nil }
         }
         #expect(isElected)
-        let leader = try #require(fixture.cluster.nodes.first { $0 !== old && $0.replica.timing.term != nil })
+        let leader = try #require(fixture.cluster.nodes.first { $0 !== old && $0.replica.upkeep.term != nil })
         // The lease has also expired by the new leader's clock, so that leader ends it. The old one has not.
         #expect(fixture.awaitEnd(of: "a", upTo: .seconds(5)) != nil)
         #expect(leader.replica.keyspace.lease("a") == nil && old.replica.keyspace.lease("a") != nil)
@@ -385,7 +385,7 @@ struct ClusterTimerTests {
                 if fixture.cluster.leader === old, old.replica.raft.transferTarget == nil {
                     fixture.cluster.post(.transferLeadership(to: next.id), to: old.id)
                 }
-                return fixture.cluster.leader === next && next.replica.timing.term != nil
+                return fixture.cluster.leader === next && next.replica.upkeep.term != nil
             }
             #expect(isLeader)
             let deadline = try #require(fixture.deadline(of: "a", on: next))
@@ -477,7 +477,7 @@ struct ClusterTimerTests {
             if fixture.leader !== late, fixture.leader.replica.raft.transferTarget == nil {
                 fixture.cluster.post(.transferLeadership(to: late.id), to: fixture.leader.id)
             }
-            return fixture.cluster.leader === late && late.replica.timing.term != nil
+            return fixture.cluster.leader === late && late.replica.upkeep.term != nil
         }
         #expect(isLeader)
         let end = try #require(fixture.awaitEnd(of: "a", upTo: .seconds(90)))

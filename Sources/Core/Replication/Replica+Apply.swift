@@ -55,6 +55,7 @@ extension Replica {
                 configuration = decoded
                 keyspace.skip(index: entry.index, term: entry.term)
             }
+            if journal.isKept { journal.append(entry) }
             if isPlanted(.freezesAtEndOfTurn) { continue }
             if index == freezeAt { freeze(into: &effects) }
         }
@@ -71,23 +72,44 @@ extension Replica {
         _ entry: Entry, bytes: inout Int, at now: Instant, into effects: inout [ReplicaEffect]
     ) -> Bool {
         let limit = entry.index == deferredIndex ? .max : limits.changesPerTurn
-        let outcome = keyspace.apply(
-            encoded: entry.payload, index: entry.index, term: entry.term, limit: limit)
-        guard let outcome else {
+        switch keyspace.applyInGroup(encoded: entry.payload, index: entry.index, term: entry.term, limit: limit)
+        {
+        case .own(let outcome):
+            finish(entry, outcome, bytes: &bytes, into: &effects)
+            handleStoreEvents(at: now, into: &effects)
+        case .shard(let outcome, let slot):
+            finish(entry, outcome, bytes: &bytes, into: &effects)
+            recordApplied(entry, inSlot: slot, isPut: outcome.isPut, at: now, into: &effects)
+        case .changed(let change, let result, let replaced):
+            finish(entry, .done(result), bytes: &bytes, into: &effects)
+            follow(change, result, replacing: replaced, at: now)
+        case .moved:
+            if let (id, token) = takeWrite(of: entry) { effects.append(.rejected(token: token, id, .moved)) }
+        case .deferred:
             deferredIndex = entry.index
             return false
         }
-        let isPut: Bool = if case .put = outcome { true } else { false }
-        if !isPut { bytes -= min(entry.payload.count, Self.maxCountedBytes) }
-        if let stamp = Command.stamp(of: entry.payload), let id = Command.requestID(of: entry.payload) {
-            finishRelayedWrite(id, stamp, outcome, into: &effects)
-        } else if !writes.isEmpty, let id = Command.requestID(of: entry.payload),
-            let pending = writes.remove(id)
-        {
-            effects.append(.applied(token: pending.token, id, outcome))
-        }
-        handleStoreEvents(at: now, into: &effects)
         return true
+    }
+
+    /// Counts an applied command against the turn's limit, and responds to its client.
+    private mutating func finish(
+        _ entry: Entry, _ outcome: Outcome, bytes: inout Int, into effects: inout [ReplicaEffect]
+    ) {
+        if !outcome.isPut { bytes -= min(entry.payload.count, Self.maxCountedBytes) }
+        if Command.stamp(of: entry.payload) != nil { recordRelayedWrite(entry.payload, outcome) }
+        if let (id, token) = takeWrite(of: entry) { effects.append(.applied(token: token, id, outcome)) }
+    }
+
+    /// Removes the pending write that an entry has come from. Another replica may have submitted a copy.
+    private mutating func takeWrite(of entry: Entry) -> (id: RequestID, token: UInt64)? {
+        guard !writes.isEmpty, let id = Command.requestID(of: entry.payload) else { return nil }
+        if let stamp = Command.stamp(of: entry.payload),
+            writes[id].flatMap({ Command.stamp(of: $0.payload) }) != stamp
+        {
+            return nil
+        }
+        return writes.remove(id).map { (id, $0.token) }
     }
 
     /// Resends pending writes from earlier terms when the first entry of `term` is applied. This is safe:
@@ -130,7 +152,7 @@ extension Replica {
             outages.recordFollowing(
                 in: raft.term, hasVoted: raft.vote != nil, at: now, isQuiescent: raft.isQuiescent)
             // An earlier outage can't have affected timers that start later.
-            if timing.queue.count == 0 { outages.endSuspicion() }
+            if outages.suspectsOutage, !hasTimers { outages.endSuspicion() }
         }
         leaderContactAt = nil
     }
@@ -161,7 +183,7 @@ extension Replica {
     mutating func considerCheckpoint(into effects: inout [ReplicaEffect]) {
         let isDue =
             logBytesSinceCheckpoint > limits.checkpointLogBytes
-            && logBytesSinceCheckpoint * 100 > keyspace.logicalBytes * (100 + limits.checkpointMarginPercent)
+            && logBytesSinceCheckpoint * 100 > keyspace.logicalBytesInGroup * (100 + limits.checkpointMarginPercent)
             && keyspace.appliedIndex > checkpoint.position.index
         guard !isCheckpointing, isDue || needsCheckpoint else { return }
         isCheckpointing = true
@@ -176,7 +198,9 @@ extension Replica {
     }
 
     private mutating func replaceKeyspace(with loaded: Keyspace, at now: Instant) {
+        let old: [CarriedShard] = keyspace.shards.all
         keyspace = loaded
+        followShards(replacing: old, at: now)
         if isPlanted(.installForgetsTimers) { return }
         restartTimers(at: now)
     }
@@ -214,4 +238,8 @@ extension Replica {
         stepRaft(.snapshotInstalled(reference), at: now, into: &effects)
         releaseBarriers(into: &effects)
     }
+}
+
+extension Outcome {
+    fileprivate var isPut: Bool { if case .put = self { true } else { false } }
 }

@@ -8,9 +8,4 @@ extension Replica {
     }
 
     package mutating func wake(at now: Instant) { raft.wake(at: now) }
-
-    /// Returns when the next replicated timer expires.
-    package mutating func nextExpiry(at now: Instant, wall: WallTime) -> Instant {
-        min(timing.queue.nextDue(), timing.dates.nextWait(at: wall).map { now + $0 } ?? .never)
-    }
 }

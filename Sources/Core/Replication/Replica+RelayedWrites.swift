@@ -6,17 +6,19 @@ extension Replica {
     /// Mutating only because a nonmutating call would copy the replica.
     package mutating func firstOutcome(of id: RequestID) -> Outcome? { recentOutcomes[id] }
 
-    /// Handles the outcome of a stamped command.
-    mutating func finishRelayedWrite(
-        _ id: RequestID, _ stamp: WriteStamp, _ outcome: Outcome, into effects: inout [ReplicaEffect]
-    ) {
+    /// Keeps the outcome of a stamped command for a further copy.
+    mutating func recordRelayedWrite(_ payload: [UInt8], _ outcome: Outcome) {
+        guard !outcome.isDuplicate, !outcome.isWaiting, let id = Command.requestID(of: payload) else { return }
         // The replica that submitted this copy releases a lock or a claim if its client has left, so no other
         // replica may report one as granted.
-        let holdsResource: Bool = outcome.isCoordination && keyspace.coordination.row(of: id) != nil
-        if !outcome.isDuplicate, !outcome.isWaiting, !holdsResource { recentOutcomes.record(outcome, of: id) }
-        guard !writes.isEmpty, writes[id].flatMap({ Command.stamp(of: $0.payload) }) == stamp,
-            let pending = writes.remove(id)
-        else { return }
-        effects.append(.applied(token: pending.token, id, outcome))
+        if outcome.isCoordination, holdsResource(id, in: Command.address(of: payload)) { return }
+        recentOutcomes.record(outcome, of: id)
+    }
+
+    private mutating func holdsResource(_ id: RequestID, in shard: ShardID?) -> Bool {
+        guard let shard, let slot = keyspace.shards.slot(of: shard) else {
+            return keyspace.coordination.row(of: id) != nil
+        }
+        return keyspace.shards.all[slot].keyspace.coordination.row(of: id) != nil
     }
 }

@@ -6,17 +6,13 @@ package import Store
 // which must behave identically on nodes with different resources.
 
 extension Replica {
-    /// The remaining memory budget for writes, and the schedule for freeing old revisions.
+    /// The remaining memory budget for writes.
     struct WriteAllowance: Sendable {
         /// The bytes of writes that may be accepted until the caller checks memory again.
         var bytes = Int.max
         /// A separate byte budget for writes that finish work already in progress. Such writes are accepted
         /// even when `bytes` is exhausted.
         var reserve = Int.max
-        /// When expired revisions are next freed; never if there are none.
-        var freeAt = Instant.never
-        /// The expected log index of the last command that was proposed to free them.
-        var freeingIndex: LogIndex = .zero
     }
 
     /// Tells Raft whether storage is degraded: the disk has stalled, or is low on space while another member
@@ -34,11 +30,11 @@ extension Replica {
 
     /// Whether an operation must be rejected for lack of memory or disk space. If not, its size is deducted
     /// from the write budget.
-    mutating func exceedsAllowance(for operation: Store.Operation) -> Bool {
+    mutating func exceedsAllowance(for operation: Store.Operation, in shard: ShardID?) -> Bool {
         guard rejectsWrites || allowance.bytes < .max else { return false }
         if isPlanted(.writesWithoutMemory), !rejectsWrites { return false }
         if isPlanted(.refusesDeletionsWithoutRoom) { return !consumeAllowance(operation.storedBytes) }
-        guard operation.consumesSpace else { return exceedsReserve(for: operation) }
+        guard operation.consumesSpace else { return exceedsReserve(for: operation, in: shard) }
         return !consumeAllowance(operation.storedBytes)
     }
 
@@ -49,11 +45,11 @@ extension Replica {
         if isPlanted(.takesForwardsWithoutMemory), !rejectsWrites { return false }
         if consumeAllowance(payload.count) { return false }
         guard let operation = (try? Command(decoding: payload))?.operation else { return true }
-        return operation.consumesSpace || exceedsReserve(for: operation)
+        return operation.consumesSpace || exceedsReserve(for: operation, in: Command.address(of: payload))
     }
 
-    private mutating func exceedsReserve(for operation: Store.Operation) -> Bool {
-        guard allowance.reserve < .max, keyspace.usesReserve(operation) else { return false }
+    private mutating func exceedsReserve(for operation: Store.Operation, in shard: ShardID?) -> Bool {
+        guard allowance.reserve < .max, store(shard).usesReserve(operation) else { return false }
         let count = operation.storedBytes
         guard allowance.reserve >= count else { return true }
         allowance.reserve -= count
@@ -86,7 +82,7 @@ extension Replica {
     /// The memory that the state, the entry cache and pending writes use.
     package var memoryUsage: MemoryUsage {
         var usage = keyspace.memoryUsage
-        usage[.entryCache] = cache.bytes
+        usage[.entryCache] = carried.reduce(cache.bytes + journal.bytes) { $0 + $1.journal.bytes }
         usage[.pendingWrites] = writes.bytes + scheduler.backlogLoad.bytes
         for proposal in proposals where proposal.origin != nil {
             usage[.pendingWrites] += proposal.payload.count
@@ -100,38 +96,10 @@ extension Replica {
         return true
     }
 
-    /// Whether this node is a leader that has applied an entry of its term and is not transferring
-    /// leadership, so that it may propose internal commands.
-    private var isActiveLeader: Bool {
-        raft.role == .leader && keyspace.appliedTerm == raft.term && raft.transferTarget == nil
-    }
-
-    /// On the leader, frees the expired revisions that client writes have left behind.
-    mutating func driveFreeing(at now: Instant, wall: WallTime) {
-        guard allowance.freeAt <= now else { return }
-        allowance.freeAt = now + limits.freeingInterval
-        // Commands that piled up behind a slow commit would all be applied in one turn.
-        guard isActiveLeader, keyspace.appliedIndex >= min(allowance.freeingIndex, raft.lastIndex) else {
-            return
-        }
-        propose(.act(AnyAction(FreeHistory { $0.count = UInt64(limits.freeingCount) })), wall: wall)
-        allowance.freeingIndex = raft.lastIndex + UInt64(proposals.count)
-    }
-
-    /// Schedules the freeing of expired revisions. Revisions that expired only recently are left for regular
-    /// writes to free.
-    mutating func scheduleFreeing(at now: Instant, wall: WallTime) {
-        let time = WallTime(milliseconds: wall.milliseconds - limits.freeingDelay.milliseconds)
-        if !isActiveLeader || !keyspace.hasHistoryToFree(at: time) {
-            (allowance.freeAt, allowance.freeingIndex) = (.never, .zero)
-        } else if allowance.freeAt == .never {
-            allowance.freeAt = now + limits.freeingInterval
-        }
-    }
-
     /// Releases all memory. The replica is unusable afterwards.
     public mutating func clear() {
         keyspace = Keyspace(limits: keyspace.limits, level: .first)
+        carried = []
         cache.removeAll()
     }
 

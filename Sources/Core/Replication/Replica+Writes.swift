@@ -146,15 +146,15 @@ extension Replica {
         // Another copy is pending here, so no rejection may claim that the write is not applied.
         if write.stamp != nil, writes[write.requestID] != nil { return reject(.unknown) }
         if raft.role != .leader && !write.mayForward { return reject(.notLeader) }
-        if exceedsAllowance(for: write.operation) { return reject(.storageFull) }
+        if exceedsAllowance(for: write.operation, in: write.address) { return reject(.storageFull) }
         let isFull = writes.clientCount >= limits.pendingWrites || writes.bytes >= limits.pendingBytes
-        var isLeaseTraffic: Bool = LeaseTraffic.includes(write.operation, in: keyspace)
+        var isLeaseTraffic: Bool = LeaseTraffic.includes(write.operation, in: store(write.address))
         // The client would wait for an outcome that this replica does not learn. A renewal helps even so.
         if !write.isInternal, !isLeaseTraffic, isLeftBehind(at: now) { return reject(.noLeader) }
         let needsReserve: Bool = isFull && !write.isInternal
         if needsReserve, !isLeaseTraffic { return reject(.overloaded) }
         var operation = write.operation
-        if isAhead(of: wall) { operation = operation.withRelativeStart(from: wall) }
+        if keyspace.lastTime.isAhead(of: wall) { operation = operation.withRelativeStart(from: wall) }
         if isPlanted(.checksFencesWhenAsked), case .fenced(let fences, let inner) = operation {
             // Injected test bug: check fencing tokens on arrival, and replace each stale token with one that
             // never matches.
@@ -168,6 +168,7 @@ extension Replica {
             requestID: write.requestID, time: wall, operation: operation, principal: write.principal,
             idempotencyKey: write.idempotencyKey)
         command.stamp = write.stamp
+        command.address = write.address
         let payload: [UInt8] = command.encode()
         if payload.count > LeaseTraffic.maxBytes { isLeaseTraffic = false }
         if needsReserve {
@@ -268,7 +269,7 @@ extension Replica {
         var ordinary: [QueuedProposal] = []
         for proposal in proposals {
             // The leader's own commands are urgent too, so that a dead client's lease expires under load.
-            if proposal.requestID == .none || LeaseTraffic.includes(encoded: proposal.payload, in: keyspace) {
+            if proposal.requestID == .none || LeaseTraffic.includes(encoded: proposal.payload, in: store(Command.address(of: proposal.payload))) {
                 urgent.append(proposal)
             } else {
                 ordinary.append(proposal)

@@ -148,12 +148,22 @@ public struct Replica: Sendable {
     var catchUpTarget: (commit: LogIndex, time: Instant)?
     var preVoteRejections: PreVoteRejections = PreVoteRejections()
     var nextSweep = Instant.never
-    /// When to add the next chunk of a large command's changes to the revision history.
-    var nextHistory = Instant.zero
-    var timing = Timing()
+    var upkeep: StoreUpkeep = StoreUpkeep()
     var outages: OutageDetector
-    /// When the timers are next checked.
-    var nextTimer = Instant.never
+    /// Whether the node does not serve clients yet, so that a grace period would run out unused.
+    var delaysGrace: Bool = false
+    /// The wall clock in the current turn.
+    var wall: WallTime = WallTime(milliseconds: 0)
+    /// The latest entries of the own store, while it moves to another group.
+    var journal: ShardJournal = ShardJournal()
+    /// One for each of the keyspace's shards, in the same order.
+    var carried: [ShardState] = []
+    /// When the first of them needs its upkeep.
+    var shardsDue: Instant = .never
+    var shardReview: (next: Instant, ledTerm: Term?) = (.zero, nil)
+    var removedShards: [RemovedShard] = []
+    /// Rises whenever a shard's phase may have changed.
+    package internal(set) var shardChanges: UInt64 = 0
     var allowance = WriteAllowance()
     var historyProposal = HistoryProposal()
     /// The last term in which this node proposed the oldest level that is served.
@@ -211,17 +221,18 @@ public struct Replica: Sendable {
         self.logBytesSinceCheckpoint = logBytes
         cache.append(tail)
         restartTimers(at: now)
+        if !keyspace.shards.isEmpty { followShards(replacing: [], at: now) }
     }
 
     /// When ``ReplicaEvent/timeout`` is due.
     public var deadline: Instant {
         if keyspace.appliedIndex < raft.commit { return .zero }
         guard isServing else { return min(raft.deadline, nextSweep) }
-        var deadline = min(raft.deadline, nextSweep, nextTimer, allowance.freeAt)
+        var deadline = min(
+            raft.deadline, nextSweep, shardsDue, upkeep.deadline(isHistoryComplete: keyspace.isHistoryComplete))
         deadline = min(
             deadline, proposals.isEmpty ? .never : batching.proposeAt, batching.commitUpdateAt ?? .never)
         if keyspace.history.id == nil { deadline = min(deadline, identityDeadline) }
-        if !keyspace.isHistoryComplete { deadline = min(deadline, nextHistory) }
         if canSubmit && !writes.waiting.isEmpty { deadline = min(deadline, writes.retryAt) }
         if raft.leader != nil { deadline = min(deadline, reads.nextRequest(limit: limits.readRounds)) }
         return deadline
@@ -312,10 +323,8 @@ public struct Replica: Sendable {
         recordWallClock(wall)
         let lacksIdentity = keyspace.history.id == nil
         if isServing {
-            correctTime(at: now, wall: wall)
             submitWaiting(at: now, into: &effects)
-            driveTimers(at: now, wall: wall)
-            driveFreeing(at: now, wall: wall)
+            driveUpkeep(at: now)
             if lacksIdentity { identifyHistory(at: now, wall: wall) }
             propose(at: now, into: &effects)
             forward(into: &effects)
@@ -337,12 +346,7 @@ public struct Replica: Sendable {
             raft.persistCommit()
             flushRaft(at: now, into: &effects)
         }
-        if !keyspace.isHistoryComplete, now >= nextHistory {
-            keyspace.continueHistory(limits.changesPerTurn)
-            nextHistory = now + limits.historyInterval
-        }
-        scheduleTimerCheck(at: now, wall: wall)
-        scheduleFreeing(at: now, wall: wall)
+        scheduleUpkeep(at: now)
         if isServing { recordFreshness(at: now) }
         if raft.role == .leader {
             cache.trimApplied(to: limits.entryCacheBytes, applied: keyspace.appliedIndex)

@@ -24,6 +24,8 @@ public struct Write: Sendable {
     public var isInternal = false
     /// Set for a relayed write, which other replicas may submit too.
     package var stamp: WriteStamp?
+    /// The carried shard that the write is for; nil for the group's own store.
+    package var address: ShardID?
 
     /// Creates a write request.
     public init(
@@ -123,6 +125,8 @@ public enum ReplicaEffect: Sendable {
     case changed(RowKey)
     /// A command changed the state of a lease or of a lock request.
     case stepped(CoordinationTransition)
+    /// One of the effects of a command on a store, in a carried shard.
+    indirect case inShard(ShardID, ReplicaEffect)
     /// A snapshot replaced the state, so all waiting requests must check their conditions again.
     case replaced
     /// The read may be served from the keyspace now.
@@ -160,6 +164,8 @@ public enum WriteRejection: Sendable, Equatable {
     case overloaded
     /// Disk space or memory is exhausted; not applied.
     case storageFull
+    /// The group no longer accepts the writes of the shard; not applied.
+    case moved
     /// The write was proposed, but it is unknown whether it will be committed.
     case unknown
 

@@ -251,7 +251,7 @@ public struct RaftNode: Sendable {
             followConsistency(after: effect)
             pending.append(.client(effect))
         case .applied, .rejected, .settled, .changed, .stepped, .readable, .readRejected,
-            .announced, .messageEnded,
+            .announced, .messageEnded, .inShard,
             .deliver, .traced, .transferEnded:
             pending.append(.client(effect))
         }

@@ -323,9 +323,13 @@ private func replay<D: Disk>(
                     base.keyspace.skip(index: entry.index, term: entry.term)
                     break
                 }
-                _ = base.keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
+                let outcome: EntryOutcome = base.keyspace.applyInGroup(
+ encoded: entry.payload, index: entry.index, term: entry.term)
                 // Discard the store's notifications, because no clients are waiting during startup.
                 _ = base.keyspace.takeNotifications()
+                if case .shard(_, let slot) = outcome {
+                    _ = base.keyspace.shards.all[slot].keyspace.takeNotifications()
+                }
             case .configuration:
                 members = try Configuration(decoding: entry.payload)
                 base.keyspace.skip(index: entry.index, term: entry.term)

@@ -84,6 +84,11 @@ package struct CarriedShards: Sendable {
 
     package func record(of id: ShardID) -> ShardRecord? { slot(of: id).map { all[$0].record } }
 
+    /// Returns where a shard's state is, so that it can be read without a copy until the next change.
+    package func address(ofKeyspaceIn slot: Int) -> UnsafePointer<Keyspace>? {
+        unsafe all.withUnsafeBufferPointer { unsafe ($0.baseAddress! + slot).pointer(to: \.keyspace) }
+    }
+
     /// Adds a shard, or replaces the one with its ID.
     mutating func set(_ shard: CarriedShard) {
         if let slot = slot(of: shard.record.id) { return all[slot] = shard }

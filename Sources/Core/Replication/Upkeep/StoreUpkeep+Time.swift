@@ -1,4 +1,3 @@
-import Consensus
 public import Primitives
 import Store
 
@@ -15,30 +14,32 @@ extension Replica {
     /// hardware clock.
     public static let maxClockError: Int64 = 26 * 3_600_000
     /// How long a clock that is behind by more than ``maxClockError`` must stay behind before it is trusted.
-    private static let confirmationDelay = Instant.TimeAmount.seconds(60)
+    fileprivate static let confirmationDelay = Instant.TimeAmount.seconds(60)
     /// The earliest plausible time: 2026-11-01.
     public static let oldestTime = WallTime(milliseconds: 1_793_491_200_000)
+}
 
-    /// Whether the time recorded in the log is ahead of `wall` by more than the tolerance.
+extension WallTime {
+    /// Whether this time of a store is ahead of `wall` by more than the tolerance.
     func isAhead(of wall: WallTime) -> Bool {
-        keyspace.lastTime.milliseconds - wall.milliseconds > Self.tolerance && wall >= Self.oldestTime
+        milliseconds - wall.milliseconds > Replica.tolerance && wall >= Replica.oldestTime
     }
+}
 
+extension StoreUpkeep {
     /// On the leader, proposes to set back the time recorded in the log if it is ahead of the leader's clock.
-    mutating func correctTime(at now: Instant, wall: WallTime) {
-        if isPlanted(.timeStaysAhead) { return timing.aheadSince = nil }
-        guard isAhead(of: wall) else { return timing.aheadSince = nil }
-        guard raft.role == .leader, keyspace.appliedTerm == raft.term, raft.transferTarget == nil
+    mutating func correctTime(of keyspace: inout Keyspace, in turn: inout UpkeepTurn) {
+        if isPlanted(.timeStaysAhead) { return aheadSince = nil }
+        guard keyspace.lastTime.isAhead(of: turn.wall) else { return aheadSince = nil }
+        guard turn.leads else { return }
+        let since = aheadSince ?? turn.now
+        aheadSince = since
+        let error = keyspace.lastTime.milliseconds - turn.wall.milliseconds
+        guard error <= Replica.maxClockError || turn.now - since >= Replica.confirmationDelay,
+            nextTurnBack <= turn.now
         else { return }
-        let since = timing.aheadSince ?? now
-        timing.aheadSince = since
-        let error = keyspace.lastTime.milliseconds - wall.milliseconds
-        guard error <= Self.maxClockError || now - since >= Self.confirmationDelay, timing.nextTurnBack <= now
-        else {
-            return
-        }
-        timing.nextTurnBack = now + limits.timerRetry
-        propose(.timers(.rewind(term: raft.term, to: wall)), wall: wall, first: true)
+        nextTurnBack = turn.now + turn.limits.timerRetry
+        turn.propose(.timers(.rewind(term: turn.term, to: turn.wall)), isFirst: true)
     }
 }
 
