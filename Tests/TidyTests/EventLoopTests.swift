@@ -39,7 +39,9 @@ import Testing
     @Test func `only the wiring and the turns see a whole layer of components`() {
         let owners: Set<String> = [
             "HostedReplica", "NamespaceReplica", "RootReplica", "RequestHandlers", "ReplicaTurn", "NodeTurn",
-            "NodeLoop", "NodeDriver", "NamespaceDriver", "NodeFeatures", "RunNode",
+            "NodeLoop", "NodeDriver", "NamespaceDriver", "NodeFeatures", "RunNode", "StoreTurn",
+            "HostedShard",
+            "CarriedShardTurn", "CarriedShardHost",
         ]
         let users = Self.files.filter { file in
             file.lines.contains { $0.code.contains(/: [A-Z]\w*Components\b|\.components\./) }

@@ -72,7 +72,8 @@ extension Replica {
         _ entry: Entry, bytes: inout Int, at now: Instant, into effects: inout [ReplicaEffect]
     ) -> Bool {
         let limit = entry.index == deferredIndex ? .max : limits.changesPerTurn
-        switch keyspace.applyInGroup(encoded: entry.payload, index: entry.index, term: entry.term, limit: limit)
+        switch keyspace.applyInGroup(
+            encoded: entry.payload, index: entry.index, term: entry.term, limit: limit)
         {
         case .own(let outcome):
             finish(entry, outcome, bytes: &bytes, into: &effects)
@@ -183,7 +184,8 @@ extension Replica {
     mutating func considerCheckpoint(into effects: inout [ReplicaEffect]) {
         let isDue =
             logBytesSinceCheckpoint > limits.checkpointLogBytes
-            && logBytesSinceCheckpoint * 100 > keyspace.logicalBytesInGroup * (100 + limits.checkpointMarginPercent)
+            && logBytesSinceCheckpoint * 100 > keyspace.logicalBytesInGroup
+                * (100 + limits.checkpointMarginPercent)
             && keyspace.appliedIndex > checkpoint.position.index
         guard !isCheckpointing, isDue || needsCheckpoint else { return }
         isCheckpointing = true

@@ -8,7 +8,9 @@ extension Replica {
 
     /// Keeps the outcome of a stamped command for a further copy.
     mutating func recordRelayedWrite(_ payload: [UInt8], _ outcome: Outcome) {
-        guard !outcome.isDuplicate, !outcome.isWaiting, let id = Command.requestID(of: payload) else { return }
+        guard !outcome.isDuplicate, !outcome.isWaiting, let id = Command.requestID(of: payload) else {
+            return
+        }
         // The replica that submitted this copy releases a lock or a claim if its client has left, so no other
         // replica may report one as granted.
         if outcome.isCoordination, holdsResource(id, in: Command.address(of: payload)) { return }

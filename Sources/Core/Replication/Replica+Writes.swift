@@ -269,7 +269,10 @@ extension Replica {
         var ordinary: [QueuedProposal] = []
         for proposal in proposals {
             // The leader's own commands are urgent too, so that a dead client's lease expires under load.
-            if proposal.requestID == .none || LeaseTraffic.includes(encoded: proposal.payload, in: store(Command.address(of: proposal.payload))) {
+            if proposal.requestID == .none
+                || LeaseTraffic.includes(
+                    encoded: proposal.payload, in: store(Command.address(of: proposal.payload)))
+            {
                 urgent.append(proposal)
             } else {
                 ordinary.append(proposal)

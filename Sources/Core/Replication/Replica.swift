@@ -229,7 +229,8 @@ public struct Replica: Sendable {
         if keyspace.appliedIndex < raft.commit { return .zero }
         guard isServing else { return min(raft.deadline, nextSweep) }
         var deadline = min(
-            raft.deadline, nextSweep, shardsDue, upkeep.deadline(isHistoryComplete: keyspace.isHistoryComplete))
+            raft.deadline, nextSweep, shardsDue,
+            upkeep.deadline(isHistoryComplete: keyspace.isHistoryComplete))
         deadline = min(
             deadline, proposals.isEmpty ? .never : batching.proposeAt, batching.commitUpdateAt ?? .never)
         if keyspace.history.id == nil { deadline = min(deadline, identityDeadline) }

@@ -44,7 +44,7 @@ package final class HostedReplica: EnvironmentAccess {
         self.core = core
         components = ReplicaComponents(core: core, shared: shared, resources: resources, requests: inFlight)
         turn = components.turn
-        requests = components.requestRouter
+        requests = components.clients.requestRouter
         inputs = components.inputRouter
         checkpoints = restored.checkpoints
         log = .some(restored.log)

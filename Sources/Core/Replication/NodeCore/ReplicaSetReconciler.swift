@@ -18,6 +18,8 @@ package struct ReplicaSetReconciler {
 
     /// The replica that should lead once the group has reached its desired replicas.
     package var preferredLeader: NodeID?
+    /// Whether a new carrier has created its shards, without which it must not become ready.
+    package var hasShards: Bool = true
     private var lastAttempt: (step: Step, retryAt: Instant)?
     /// The last version for which this replica has tried to pass on its leadership.
     private var transferVersion: UInt64 = 0
@@ -58,7 +60,7 @@ package struct ReplicaSetReconciler {
         if !namespace.servesClients, namespace.maxBytes > 0, !node.replica.keyspace.sizeLimit.isSet {
             return nil
         }
-        guard isDone, node.replica.raft.transferTarget == nil else { return nil }
+        guard isDone, hasShards, node.replica.raft.transferTarget == nil else { return nil }
         return transferTarget(in: namespace, &node, at: now).map { .transferLeadership(to: $0) }
             ?? .confirm(version: adopted)
     }

@@ -324,7 +324,7 @@ private func replay<D: Disk>(
                     break
                 }
                 let outcome: EntryOutcome = base.keyspace.applyInGroup(
- encoded: entry.payload, index: entry.index, term: entry.term)
+                    encoded: entry.payload, index: entry.index, term: entry.term)
                 // Discard the store's notifications, because no clients are waiting during startup.
                 _ = base.keyspace.takeNotifications()
                 if case .shard(_, let slot) = outcome {

@@ -53,7 +53,9 @@ extension Replica {
             removedShards.append(RemovedShard(record: old.record, keyspace: old.keyspace, journal: journal))
         }
         carried = keyspace.shards.all.map { shard in
-            previous.removeValue(forKey: shard.record.id).flatMap { $0.epoch == shard.record.epoch ? $0 : nil }
+            previous.removeValue(forKey: shard.record.id).flatMap {
+                $0.epoch == shard.record.epoch ? $0 : nil
+            }
                 ?? ShardState(id: shard.record.id, epoch: shard.record.epoch)
         }
         for slot in carried.indices {
@@ -79,11 +81,15 @@ extension Replica {
 
 extension RaftNode {
     /// Returns the states that the group has dropped since the last call. Freeing one can take long.
-    package mutating func takeRemovedShards() -> [RemovedShard] { Swift.exchange(&replica.removedShards, with: []) }
+    package mutating func takeRemovedShards() -> [RemovedShard] {
+        Swift.exchange(&replica.removedShards, with: [])
+    }
 
     /// Gives access to the journal of a carried shard, or with nil to that of the own store. Returns nil for
     /// an unknown shard.
-    package mutating func withJournal<Value>(of shard: ShardID?, _ body: (inout ShardJournal) -> Value) -> Value? {
+    package mutating func withJournal<Value>(of shard: ShardID?, _ body: (inout ShardJournal) -> Value)
+        -> Value?
+    {
         guard let shard else { return body(&replica.journal) }
         return replica.keyspace.shards.slot(of: shard).map { body(&replica.carried[$0].journal) }
     }

@@ -78,7 +78,8 @@ extension Replica {
     mutating func handleStoreEvents(ofSlot slot: Int, at now: Instant, into effects: inout [ReplicaEffect]) {
         for event in keyspace.shards.all[slot].keyspace.takeNotifications() {
             markDue(slot)
-            guard let effect = carried[slot].upkeep.handle(event, at: now, logAge: logAge(ofSlot: slot)) else {
+            guard let effect = carried[slot].upkeep.handle(event, at: now, logAge: logAge(ofSlot: slot))
+            else {
                 continue
             }
             effects.append(.inShard(carried[slot].id, effect))
@@ -159,7 +160,9 @@ extension Replica {
     private mutating func reviewShardsIfDue(at now: Instant) {
         let ledTerm: Term? = isActiveLeader ? raft.term : nil
         let hasChanged: Bool = exchange(&shardReview.ledTerm, with: ledTerm) != ledTerm
-        guard hasChanged || ledTerm != nil && (shardReview.next <= now || outages.suspectsOutage) else { return }
+        guard hasChanged || ledTerm != nil && (shardReview.next <= now || outages.suspectsOutage) else {
+            return
+        }
         shardReview.next = now + Self.shardReviewInterval
         for slot in carried.indices { markDue(slot) }
     }

@@ -52,7 +52,8 @@ extension StoreUpkeep {
     }
 
     /// Updates the timers after an entry is applied. Returns the effect of an event that concerns clients.
-    mutating func handle(_ event: Coordination.Notification, at now: Instant, logAge: Int64) -> ReplicaEffect? {
+    mutating func handle(_ event: Coordination.Notification, at now: Instant, logAge: Int64) -> ReplicaEffect?
+    {
         switch event {
         case .armed(let number, let milliseconds):
             let duration = Instant.TimeAmount.milliseconds(Int(milliseconds))

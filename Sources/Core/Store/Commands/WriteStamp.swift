@@ -5,7 +5,7 @@ package struct WriteStamp: Sendable, Equatable {
     static let byteCount: Int = 20
     static let maxSequence: UInt64 = 1 << 62
 
-    /// A random number that stands for one relaying process and one Raft group.
+    /// A random number that stands for one relaying process and one shard.
     package let session: UInt64
     /// Counts the session's writes from zero. All copies of a write have the same number.
     package let sequence: UInt64

@@ -63,6 +63,8 @@ package struct CarriedShards: Sendable {
 
     package init() {}
 
+    /// The number of shards whose current state the group has.
+    package var ownedCount: Int { all.indices.count { all[$0].record.phase.isOwned } }
     package var isEmpty: Bool { ids.isEmpty && own == nil }
 
     /// Returns a shard's position in ``all``, or where it belongs.
@@ -115,6 +117,11 @@ extension Keyspace {
     package var historyBytesInGroup: Int { historyBytes + shards.total { $0.historyBytes } }
     package var countInGroup: Int { shards.all.reduce(count) { $0 + $1.keyspace.count } }
 
+    /// The budget of the own store, or in a carrier that of a shard.
+    package var cacheBudgetOfGroup: CacheBudget {
+        shards.all.first { $0.record.phase.isOwned }?.keyspace.coordination.budget ?? coordination.budget
+    }
+
     /// A copy of the group's own store alone.
     package var ownStore: Keyspace {
         var copy: Keyspace = self
@@ -125,7 +132,9 @@ extension Keyspace {
     /// A checksum of the counters and sizes. Unlike ``digest``, it takes constant time.
     package var fingerprint: UInt64 {
         var hash: WordHash = WordHash()
-        for number in [appliedIndex.rawValue, appliedTerm.rawValue, revision.rawValue, coordination.lastNumber] {
+        for number in [
+            appliedIndex.rawValue, appliedTerm.rawValue, revision.rawValue, coordination.lastNumber,
+        ] {
             hash.add(number)
         }
         for size in [count, logicalBytes, coordination.count, coordination.byteCount] {

@@ -96,7 +96,8 @@ extension Keyspace {
 
     // MARK: The destination of a move
 
-    private mutating func beginArrival(_ change: ChangeShard, replacing replaced: inout CarriedShard?) -> Bool {
+    private mutating func beginArrival(_ change: ChangeShard, replacing replaced: inout CarriedShard?) -> Bool
+    {
         guard historyID != nil, memberList.version > 0 else { return false }
         if let record = shards.record(of: change.shard) {
             guard !record.phase.isOwned, record.epoch <= change.epoch else { return false }
@@ -147,7 +148,8 @@ extension CarriedShard {
         case (.load, .receiving):
             if load() { record.phase = .following }
             return record.phase == .following
-        case (.load, .following), (.activate, .active), (.activate, .paused), (.activate, .sealed): return true
+        case (.load, .following), (.activate, .active), (.activate, .paused), (.activate, .sealed):
+            return true
         case (.follow, .following): return follow(change.entries, from: LogIndex(change.position))
         case (.activate, .following):
             if isPlanted(.activatesIncompleteShard) { return activate(in: groupTerm) }

@@ -24,7 +24,8 @@ extension Keyspace {
                 advance(to: index, term, command: payload)
                 return .moved
             }
-            return apply(encoded: payload, index: index, term: term, limit: limit).map { .own($0) } ?? .deferred
+            return apply(encoded: payload, index: index, term: term, limit: limit).map { .own($0) }
+                ?? .deferred
         }
         return apply(payload, to: address, index: index, term: term, limit: limit)
     }

@@ -28,6 +28,7 @@ final class NamespaceComponents {
     private let quotas: QuotaController
     private let monitor: NamespaceMonitor
     private let backups: BackupComponents
+    private let courier: ShardCourier
 
     init(_ components: NodeComponents) {
         let replica: ReplicaComponents = components.replica
@@ -76,12 +77,17 @@ final class NamespaceComponents {
         evictor = LeaderEvictor(root: root, host: host, ranking: ranking)
         balancer = LeaderBalancer(root: root, host: host, ranking: ranking)
         backups = BackupComponents(root: root, base: base, host: host, survey: survey, relay: relay)
+        courier = ShardCourier(
+            root: root, selector: selector, peerChannel: base.peerChannel, responder: base.responder,
+            gate: base.gate)
         connect(to: components, survey: survey)
     }
 
     private func connect(to components: NodeComponents, survey: ReplicaSurvey) {
         let replica: ReplicaComponents = components.replica
-        components.peerRouter.next = survey
+        components.peerRouter.next = courier
+        courier.next = survey
+        host.gateway.courier = courier
         components.queries.checkStop = { [unowned stopChecks] in stopChecks.serve($0, $1, on: $2) }
         components.queries.describeNamespaces = { [unowned shardStatus] in shardStatus.serve($0, $1, on: $2) }
         components.queries.restore = { [unowned backups] in backups.handler.serve($0, on: $1) }
@@ -126,7 +132,7 @@ final class NamespaceComponents {
         let routing: Instant = min(min(host.deadline, router.deadline), relay.deadline)
         let placement: Instant = min(min(controller.deadline, balancer.deadline), backups.deadline)
         let surveys: Instant = min(min(startup.deadline, stopChecks.deadline), shardStatus.deadline)
-        return min(min(routing, placement), min(surveys, ranking.deadline))
+        return min(min(routing, placement), min(surveys, ranking.deadline, courier.deadline))
     }
 
     /// Runs after the root replica's turn.
@@ -146,6 +152,7 @@ final class NamespaceComponents {
         sizeLimits.advance()
         quotas.advance()
         ports.advance()
+        courier.advance()
         router.retryParked()
         host.loops.flush()
         host.loops.runLocalReplicas(on: poller)
@@ -154,7 +161,9 @@ final class NamespaceComponents {
 
     private func handle(_ report: LoopReport) {
         switch report {
-        case .status(let status, let id): host.recordStatus(status, of: id.group)
+        case .status(let status, let id):
+            host.recordStatus(status, of: id.group)
+            router.retrySoon()
         case .returned(let routed):
             guard http.isWaiting(routed.handle) else { return }
             if let route = routed.route {

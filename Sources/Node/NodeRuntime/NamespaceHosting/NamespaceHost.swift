@@ -53,7 +53,9 @@ final class NamespaceHost: EnvironmentAccess {
     private var nextPressureTurn: Instant = .zero
     /// The namespaces by name, as of the root replica's last turn.
     private(set) var catalogue: [String: Namespace] = [:]
-    private var byGroup: [GroupID: Namespace] = [:]
+    /// One entry for each Raft group.
+    private(set) var groups: [GroupID: Namespace] = [:]
+    private(set) var shardNames: [ShardID: String] = [:]
     private(set) var preferredLeaders: PreferredLeaders = PreferredLeaders()
     private(set) var restoreJobs: [RestoreJob] = []
     private let loader: ReplicaLoader
@@ -182,7 +184,7 @@ final class NamespaceHost: EnvironmentAccess {
     func recordClose(of closed: ClosedReplica) {
         guard let replica = loops.remove(closed.id) else { return }
         let directory: ReplicaDirectory = replica.directory
-        if byGroup[directory.group] == nil { onGroupEnded(replica.namespace, closed.locks) }
+        if groups[directory.group] == nil { onGroupEnded(replica.namespace, closed.locks) }
         hasClosed = true
         trim.isDue = true
         nextReconcile = .zero
@@ -205,14 +207,14 @@ final class NamespaceHost: EnvironmentAccess {
         let lags: [Instant.TimeAmount] =
             open.map(\.statistics).map { $0.backupLag > .zero ? $0.backupLag + (now - $0.sampledAt) : .zero }
             + directories.statuses.filter { !excluded.contains($0.key) }.map {
-                finalBackups.lag(of: $0.key, $0.value, of: byGroup[$0.key.group])
+                finalBackups.lag(of: $0.key, $0.value, of: groups[$0.key.group])
             }
         return lags.max() ?? .zero
     }
 
     private func backUpUnusedDirectories() {
         for (directory, status) in directories.statuses where !isInUse(directory) {
-            finalBackups.request(directory, status, of: byGroup[directory.group])
+            finalBackups.request(directory, status, of: groups[directory.group])
         }
     }
 
@@ -223,12 +225,17 @@ final class NamespaceHost: EnvironmentAccess {
         let namespaces = root.core.keyspace.namespaces()
         let previous = catalogue
         catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
-        byGroup = Dictionary(namespaces.map { ($0.group, $0) }) { first, _ in first }
-        preferredLeaders = PreferredLeaders(namespaces, isInZone: root.core.keyspace.isNode)
+        shardNames = Dictionary(namespaces.map { ($0.shardID, $0.name) }) { first, _ in first }
+        let allGroups: [Namespace] = root.core.keyspace.groups()
+        let previousGroups: [GroupID: Namespace] = exchange(
+            &groups, with: Dictionary(allGroups.map { ($0.group, $0) }) { first, _ in first })
+        preferredLeaders = PreferredLeaders(allGroups, isInZone: root.core.keyspace.isNode)
         let previousJobs: [RestoreJob] = exchange(&restoreJobs, with: root.core.keyspace.restoreJobs)
-        if catalogue != previous || restoreJobs != previousJobs { root.persistCommitIndex() }
+        if catalogue != previous || groups != previousGroups || restoreJobs != previousJobs {
+            root.persistCommitIndex()
+        }
         // A new group can be restored only if the backups of the catalogue have it too.
-        if namespaces.contains(where: { previous[$0.name]?.group != $0.group }) {
+        if namespaces.contains(where: { previous[$0.name]?.shardID != $0.shardID }) {
             root.replica.backups.flush()
         }
         lineage = ClusterLineage(of: root.core.keyspace)
@@ -238,7 +245,7 @@ final class NamespaceHost: EnvironmentAccess {
         descriptions.update(namespaces, in: configuration.scheduledBackups == nil ? nil : lineage)
         assigned = [:]
         shares = BudgetShares()
-        for namespace in namespaces {
+        for namespace in allGroups {
             shares.addGroup(of: namespace.baseName, on: namespace.replicas.map(\.node))
             guard !restoreJobs.contains(where: { $0.suspends(namespace.group) }) else { continue }
             if let directory = directory(of: namespace) { assigned[directory] = namespace }
@@ -263,7 +270,7 @@ final class NamespaceHost: EnvironmentAccess {
         let assigned = isTrusted ? assigned : [:]
         root.invalidateSnapshot()
         gateway.publish()
-        if isTrusted { ownership.resolve(catalogue: catalogue.values) }
+        if isTrusted { ownership.resolve(catalogue: groups.values) }
         if isTrusted, ownership.hasDoubts { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
         updateReplicas(assigned, hasChanged: hasChanged)
         while let (directory, outcome) = loader.takeFinished() {
@@ -315,7 +322,7 @@ final class NamespaceHost: EnvironmentAccess {
                 }
             } else {
                 // A restored group, or a new replica of this one, can open only after this one has closed.
-                let entry: Namespace? = byGroup[replica.id.group]
+                let entry: Namespace? = groups[replica.id.group]
                 let isReplaced: Bool = entry.flatMap(directory(of:)).map { assigned[$0] != nil } == true
                 replica.loop.send(.drain(replica.id, awaitsDownloads: entry != nil && !isReplaced))
             }
@@ -331,7 +338,8 @@ final class NamespaceHost: EnvironmentAccess {
         ReplicaSettings(
             namespace: namespace, preferredLeader: preferredLeaders[namespace.group],
             divisor: shares.divisor(of: namespace.baseName, on: namespace.replicas.map(\.node)),
-            backupDescription: descriptions[namespace])
+            backupDescription: descriptions[namespace],
+            shards: ShardCatalogue(of: namespace, in: root.core.keyspace))
     }
 
     /// A deferred seed is loaded only to be passed on to its hosts, as far as the memory allows.
@@ -353,7 +361,7 @@ final class NamespaceHost: EnvironmentAccess {
     }
 
     private func isReplacedByUnfinishedRestore(_ group: GroupID) -> Bool {
-        byGroup[group] == nil && restoreJobs.contains { $0.keepsFiles(of: group) }
+        groups[group] == nil && restoreJobs.contains { $0.keepsFiles(of: group) }
     }
 
     private func deleteObsoleteDirectories() {
@@ -361,7 +369,7 @@ final class NamespaceHost: EnvironmentAccess {
         let unreported: [DeletedLocks] = root.core.keyspace.deletedLocks(awaiting: memberList.localID)
         let needed: Set<GroupID> = account.ledger.diskLevel == .critical ? [] : Set(unreported.map(\.group))
         for (directory, status) in directories.statuses where assigned[directory] == nil {
-            let namespace: Namespace? = byGroup[directory.group]
+            let namespace: Namespace? = groups[directory.group]
             guard directory.isObsolete(in: namespace.map { [$0] } ?? [], lastGroup: lastGroup),
                 !isInUse(directory), !isReplacedByUnfinishedRestore(directory.group)
             else { continue }

@@ -10,6 +10,8 @@ import Transport
 final class RootGateway {
     private let root: RootReplica
     private let loops: ReplicaLoops
+    /// Set before the first turn.
+    unowned var courier: ShardCourier!
     private var published: RootSnapshot?
 
     init(root: RootReplica, loops: ReplicaLoops) {
@@ -32,6 +34,9 @@ final class RootGateway {
         switch request {
         case .peer(let command, let node): replica.transport.perform(command, on: node)
         case .submit(let action): root.submit(erased: action)
+        case .deliver(let id, let change, let group):
+            courier.deliver(change, to: group) { reply(.delivered(id: id, $0)) }
+        case .release(let command, let shard): courier.release(command, in: shard)
         case .relocate(let node): if root.memberList.member(node) != nil { root.relocate(node) }
         case .catchUp(let id):
             root.catchUp { [unowned root] in

@@ -13,6 +13,8 @@ package struct RelayMessage {
     package static let servedHeader: StaticString = "Parley-Relayed"
     /// The value of ``servedHeader`` if the body has no length, and ends with the ``terminator``.
     package static let terminatedValue: StaticString = "terminated"
+    /// Marks the error of a replica whose group no longer serves the shard, or does not yet.
+    package static let movedHeader: StaticString = "Parley-Shard-Moved"
     package static let terminator: UInt8 = 0
 
     /// A notice about this number, which no request has, is a heartbeat of the relaying process.
@@ -44,6 +46,8 @@ package struct RelayMessage {
     package struct Content {
         package var request: Request
         package var group: GroupID
+        /// Nil for the group's own store. Needs the format level ``FormatLevel/sharedGroups``.
+        package var shard: ShardID?
         /// The version of the permissions that the relaying node has.
         package var accessVersion: UInt64
         /// A certificate's time of issue needs the format level ``FormatLevel/datedCertificates``.
@@ -87,18 +91,22 @@ extension RelayMessage {
     private static let plainVersion: UInt8 = 1
     /// Adds `isMonitored` and `write`.
     private static let extendedVersion: UInt8 = 2
+    /// Adds `shard` too.
+    private static let addressedVersion: UInt8 = 3
     /// In place of the Boolean before a certificate, it adds the time of issue.
     private static let datedCertificate: UInt8 = 2
     private static let maxFields = 1_024
 
     package func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 512 + (content?.request.body.count ?? 0))
-        let isExtended: Bool = isMonitored || content?.write != nil
-        writer.byte(isExtended ? Self.extendedVersion : Self.plainVersion)
+        let isExtended: Bool = isMonitored || content?.write != nil || content?.shard != nil
+        let version: UInt8 = content?.shard == nil ? Self.extendedVersion : Self.addressedVersion
+        writer.byte(isExtended ? version : Self.plainVersion)
         if isExtended { writer.bool(isMonitored) }
         for number in [cluster.rawValue, recipient.rawValue, id.process, id.number] { writer.varint(number) }
         guard let content else { return writer.take() }
         writer.varint(content.group.rawValue)
+        if let shard = content.shard { writer.varint(shard.rawValue) }
         writer.varint(content.accessVersion)
         writer.string(content.client.address)
         writer.bool(content.client.isEncrypted)
@@ -132,19 +140,22 @@ extension RelayMessage {
     package init(decoding bytes: [UInt8]) throws(ByteReaderError) {
         var reader = ByteReader(bytes)
         let version: UInt8 = try reader.byte()
-        let isExtended: Bool = version == Self.extendedVersion
+        let isExtended: Bool = version == Self.extendedVersion || version == Self.addressedVersion
         guard isExtended || version == Self.plainVersion else { throw .malformed }
         isMonitored = isExtended ? try reader.bool() : false
         (cluster, recipient) = (ClusterID(try reader.varint()), NodeID(try reader.varint()))
         id = ID(process: try reader.varint(), number: try reader.varint())
-        content = reader.isAtEnd ? nil : try Self.content(&reader, isExtended: isExtended)
+        content = reader.isAtEnd ? nil : try Self.content(&reader, version: version)
         try reader.expectEnd()
     }
 
-    private static func content(_ reader: inout ByteReader, isExtended: Bool) throws(ByteReaderError)
+    private static func content(_ reader: inout ByteReader, version: UInt8) throws(ByteReaderError)
         -> Content
     {
-        let (group, accessVersion) = (GroupID(try reader.varint()), try reader.varint())
+        let isExtended: Bool = version != plainVersion
+        let group: GroupID = GroupID(try reader.varint())
+        let shard: ShardID? = version == addressedVersion ? ShardID(try reader.varint()) : nil
+        let accessVersion: UInt64 = try reader.varint()
         var client = ConnectionInfo(address: try reader.string())
         client.isRemote = !client.address.isEmpty && !CheckTarget.isLoopback(client.address)
         client.isEncrypted = try reader.bool()
@@ -176,6 +187,7 @@ extension RelayMessage {
         var content: Content = Content(
             request: request, group: group, accessVersion: accessVersion, client: client, hold: hold)
         content.write = write
+        content.shard = shard
         return content
     }
 }

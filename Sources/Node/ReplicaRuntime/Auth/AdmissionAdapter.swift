@@ -44,8 +44,8 @@ package final class AdmissionAdapter: AdmissionHost {
     package var authTime: WallTime { max(core.keyspace.lastTime, environment.wall) }
     package var access: AccessSummary {
         // Passed `inout`, because reading the property would copy the users and tokens.
-        func summary(of node: inout RaftNode) -> AccessSummary { AccessSummary(node.replica.keyspace.access) }
-        return summary(of: &core.node)
+        func summary(of keyspace: inout Keyspace) -> AccessSummary { AccessSummary(keyspace.access) }
+        return summary(of: &core.borrowedKeyspace)
     }
     package var accessState: Access { core.keyspace.access }
     package var rootAccess: Access? { authority.rootAccess }

@@ -169,7 +169,9 @@ package final class PermissionChecker: EnvironmentAccess {
     /// Decides whether the restored state may be served before a leader confirms it. Called before the event
     /// loop starts, while the state is still that of the data directory.
     func assessAuthState() {
-        guard core.isServing, !core.node.replica.mayHaveUsers else { return }
+        guard core.isServing, !core.keyspace.access.isBootstrapped, !core.node.replica.mayHaveUsers else {
+            return
+        }
         admission.readiness = AuthReadiness(
             publicIndex: core.keyspace.appliedIndex,
             graceEnd: now + core.node.replica.limits.leaderWait)

@@ -89,6 +89,7 @@ package final class BackupCoordinator: EnvironmentAccess {
         // After a restart, back up immediately, before compaction drops log entries that are not backed up
         // yet. A new group first commits its history ID (its random identity).
         let delay: Instant.TimeAmount = core.keyspace.historyID == nil ? .seconds(10) : .zero
+        guard core.shard == nil, configuration.namespace?.contains("@") != true else { return }
         schedule = environment.configuration.scheduledBackups.map {
             BackupScheduler(plan: $0, next: start + min($0.interval, delay))
         }

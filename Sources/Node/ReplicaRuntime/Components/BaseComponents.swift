@@ -20,9 +20,9 @@ package struct BaseComponents {
     package let streams = Streams()
     /// The delivery records of the messages that were sent through this replica.
     package let outbox: Outbox
-    package let metrics = NodeMetrics()
+    package let metrics: NodeMetrics
     /// Observations for `parley doctor`.
-    package let doctor = Doctor()
+    package let doctor: Doctor
     /// The recent state transitions of the node's algorithms.
     package let trail: TransitionLog
 
@@ -44,10 +44,13 @@ package struct BaseComponents {
     package var transport: any ClientTransport { shared.transport }
     package var gate: ConnectionGate { shared.gate }
 
+    /// A carried shard shares what concerns the whole replica with `group`, the layer of the own store.
     package init(
         core: ReplicaCore, shared: SharedServices, resources: ReplicaResources,
-        requests: InFlightRequests.Storage = .init()
+        requests: InFlightRequests.Storage = .init(), group: BaseComponents? = nil
     ) {
+        metrics = group?.metrics ?? NodeMetrics()
+        doctor = group?.doctor ?? Doctor()
         inFlight = InFlightRequests(in: requests)
         environment = core.environment
         self.core = core
@@ -55,16 +58,20 @@ package struct BaseComponents {
         outbox = resources.outbox ?? Outbox(maxRecords: Outbox.maxRecords / 10)
         peerChannel = resources.peerChannel
         queues = resources.queues
-        records = resources.records ?? ReplicaRecords(reading: core.environment.configuration)
-        trail = TransitionLog(process: UInt64(clamping: Clock.wallMicroseconds()))
-        health = MemberHealth(core: core, node: shared.node)
-        quorum = QuorumMonitor(core: core, health: health)
-        tracer = RequestTracer(environment: environment)
-        clocks = ClockService(
-            environment: environment, core: core, node: shared.node, processID: shared.processID,
-            pool: shared.workers.maintenance)
+        records =
+            group?.records ?? resources.records ?? ReplicaRecords(reading: core.environment.configuration)
+        trail = group?.trail ?? TransitionLog(process: UInt64(clamping: Clock.wallMicroseconds()))
+        health = group?.health ?? MemberHealth(core: core, node: shared.node)
+        quorum = group?.quorum ?? QuorumMonitor(core: core, health: health)
+        tracer = group?.tracer ?? RequestTracer(environment: environment)
+        clocks =
+            group?.clocks
+            ?? ClockService(
+                environment: environment, core: core, node: shared.node, processID: shared.processID,
+                pool: shared.workers.maintenance)
         let scheduler: CallScheduler = CallScheduler(
-            namespace: environment.account.namespace, node: shared.scheduler)
+            namespace: environment.account.namespace, node: shared.scheduler,
+            sibling: group?.admission.scheduler)
         buffers = ResponseBuffers(environment: environment, transport: shared.transport, scheduler: scheduler)
         auditor = AuditRecorder(
             environment: environment, inFlight: inFlight, auditTrail: shared.audit, gate: shared.gate)
@@ -85,7 +92,7 @@ package struct BaseComponents {
         submitter = CommandSubmitter(
             environment: environment, core: core, tracer: tracer, permissions: permissions,
             scheduler: scheduler)
-        explainer = WriteExplainer(environment: environment, core: core)
+        explainer = group?.explainer ?? WriteExplainer(environment: environment, core: core)
         refusals = RefusalResponder(
             core: core, responder: responder, permissions: permissions, quorum: quorum, doctor: doctor)
         rateLimits = RequestAccounts(

@@ -6,13 +6,17 @@ package struct ClusterComponents {
     package let peerConnections: PeerConnections
     let membership: MembershipManager
     let snapshots: SnapshotTransfer
+    let voteCheck: VoteEligibilityCheck
     package let peerReceiver: PeerReceiver
     let peerRouter: PeerRouter
 
     init(
-        base: BaseComponents, network: NetworkComponents, handlers: RequestHandlers,
-        operations: OperationsComponents
+        base: BaseComponents, network: NetworkComponents, operations: OperationsComponents
     ) {
+        voteCheck = VoteEligibilityCheck(
+            core: base.core, peerChannel: base.peerChannel, responder: base.responder,
+            logWorkers: base.shared.workers.logs(for: base.environment), validator: network.validator,
+            peerSender: network.peerSender)
         peerConnections = PeerConnections(
             core: base.core, transport: base.transport, injector: network.injector,
             formatLevels: network.formatLevels)
@@ -33,7 +37,7 @@ package struct ClusterComponents {
                 formatLevels: network.formatLevels, peerConnections: peerConnections, membership: membership))
         peerRouter = PeerRouter(
             delegates: base.delegates, responder: base.responder, validator: network.validator,
-            injector: network.injector, voteCheck: handlers.voteCheck, snapshots: snapshots,
+            injector: network.injector, voteCheck: voteCheck, snapshots: snapshots,
             peerReceiver: peerReceiver)
         network.injector?.onRelease = {
             [unowned sender = network.peerSender, unowned peerReceiver] transfer in

@@ -7,11 +7,13 @@ package struct OperationsComponents {
     package let resources: ResourceLimitEnforcer
     package let serviceState: OutOfServiceHandler
     package let consistency: ConsistencyChecker
-    package let statusReporter: StatusReporter
-    package let backups: BackupCoordinator
-    package let downloads: BackupDownloads
-    package let exporter: MetricsExporter
     package let sampler: MetricsSampler
+    let store: StoreComponents
+
+    package var statusReporter: StatusReporter { store.statusReporter }
+    package var backups: BackupCoordinator { store.backups }
+    package var downloads: BackupDownloads { store.downloads }
+    package var exporter: MetricsExporter { store.exporter }
 
     init(
         base: BaseComponents, network: NetworkComponents, handlers: RequestHandlers,
@@ -40,33 +42,12 @@ package struct OperationsComponents {
         consistency = ConsistencyChecker(
             core: base.core, queues: base.queues, responder: base.responder, workers: base.shared.workers,
             serviceState: serviceState)
-        statusReporter = StatusReporter(
-            core: base.core, metrics: base.metrics, resources: resources, serviceState: serviceState,
-            process: StatusReporter.Process(
-                node: base.shared.node, gate: base.gate, clocks: base.clocks, faultControl: owned.faultControl
-            ),
-            peers: StatusReporter.Peers(
-                health: base.health, quorum: base.quorum, formatLevels: network.formatLevels))
-        backups = BackupCoordinator(
-            core: base.core, submitter: base.submitter, records: base.records, writer: owned.backupWriter,
-            uploads: base.shared.workers.uploads(for: base.environment),
-            reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent }, queues: base.queues)
-        diskSpace.backedUpIndex = { [unowned backups] in backups.copiedIndex }
-        downloads = BackupDownloads(
-            core: base.core, responder: base.responder, backupQueue: base.queues.backups,
-            longPolls: handlers.longPolls)
         sampler = MetricsSampler(
             core: base.core, metrics: base.metrics, transport: base.transport, admission: base.admission)
-        exporter = MetricsExporter(
-            core: base.core, metrics: base.metrics, resources: resources, consistency: consistency,
-            backups: backups,
-            process: MetricsExporter.Process(
-                node: base.shared.node, transport: base.transport, auditFile: base.shared.auditFile,
-                serverSecrets: base.shared.serverSecrets, faultControl: owned.faultControl,
-                clocks: base.clocks),
-            clients: MetricsExporter.Clients(
-                admission: base.admission, waiters: base.waiters, streamer: handlers.streamer,
-                watches: handlers.watches))
+        store = StoreComponents(
+            base: base, network: network, handlers: handlers, owned: owned, resources: resources,
+            serviceState: serviceState, consistency: consistency)
+        diskSpace.backedUpIndex = { [unowned backups = store.backups] in backups.copiedIndex }
     }
 
 }

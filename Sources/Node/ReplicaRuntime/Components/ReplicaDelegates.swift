@@ -34,4 +34,5 @@ package final class ReplicaDelegates {
     package unowned var state: (any StateDelegate)?
     package unowned var links: (any LinkInboxDelegate)?
     package unowned var peers: (any PeerDelegate)?
+    unowned var shards: CarriedShardHost?
 }

@@ -42,13 +42,9 @@ package final class OutOfServiceHandler: EnvironmentAccess {
 
     package let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let transport: any ClientTransport
-    private let inFlight: InFlightRequests
     private let doctor: Doctor
-    private let streams: Streams
-    private let responder: Responder
     private let validator: PeerValidator
-    private let reaper: StaleClientReaper
+    private let evictor: ClientEvictor
     /// Whether the data directory has the marker file that records that this node is out of service.
     private var isMarked = false
     private let pool: WorkerPool
@@ -62,14 +58,10 @@ package final class OutOfServiceHandler: EnvironmentAccess {
     ) {
         environment = core.environment
         self.core = core
-        transport = responder.transport
-        inFlight = responder.inFlight
         self.doctor = doctor
-        self.streams = streams
-        self.responder = responder
         self.validator = validator
         pool = logWorkers
-        self.reaper = reaper
+        evictor = ClientEvictor(core: core, streams: streams, responder: responder, reaper: reaper)
     }
 
     var deadline: Instant { markerRetry }
@@ -93,7 +85,7 @@ package final class OutOfServiceHandler: EnvironmentAccess {
         writeMarker()
         doctor.diagnosis = nil
         report(.warning(reason.message(node: configuration.name)))
-        endClientRequests(reason)
+        evictor.endClientRequests(reason)
     }
 
     /// Takes the node out of service again if it was out of service before its restart. Called before the
@@ -141,33 +133,6 @@ package final class OutOfServiceHandler: EnvironmentAccess {
         core.outOfService = nil
         doctor.diagnosis = nil
         report(.notice("this node is in service again"))
-    }
-
-    private func endClientRequests(_ reason: OutOfService) {
-        // Streams get a last line that sends the client to another node.
-        reaper.endStaleClients()
-        for (handle, request) in inFlight.all where transport.isWaiting(handle) {
-            if !request.isConcluded {
-                reject(handle, request.audited.isMutating ? .outcomeUnknown : .outOfService, reason)
-            } else if let format = streams.format(of: handle) {
-                let problem: Problem = Problem(.outOfService, reason.message(node: configuration.name))
-                transport.endStream(handle, responder.api.lastLine(problem, format, context: nil))
-            } else {
-                // Close the connection, so that the client does not mistake the partial body for a complete
-                // one.
-                transport.close(handle)
-            }
-            responder.notifyClosed(handle)
-        }
-    }
-
-    /// Rejects a request and closes its connection, so that a load balancer picks another node and no late
-    /// result is sent.
-    private func reject(_ handle: RequestHandle, _ code: ProblemCode, _ reason: OutOfService) {
-        var response = responder.api.problem(
-            code, detail: reason.message(node: configuration.name), context: core.responseContext())
-        response.closes = true
-        responder.send(handle, response)
     }
 
     /// The "in service" check that `/readyz` and `/health` report.

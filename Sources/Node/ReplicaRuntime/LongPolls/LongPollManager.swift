@@ -77,10 +77,10 @@ package final class LongPollManager: EnvironmentAccess {
     /// Checks the waiting requests that were woken or have timed out.
     func resumeDue() {
         // Passed `inout`, because reading the property would copy the state.
-        func due(at node: inout RaftNode) -> [(Waiter, isOver: Bool)] {
-            waiters.due(in: node.replica.keyspace, at: now)
+        func due(in keyspace: inout Keyspace) -> [(Waiter, isOver: Bool)] {
+            waiters.due(in: keyspace, at: now)
         }
-        for (waiter, isOver) in due(at: &core.node) { onDue(waiter, isOver) }
+        for (waiter, isOver) in due(in: &core.borrowedKeyspace) { onDue(waiter, isOver) }
         for row in waiters.takePostponed(at: now) { onRetry(row) }
     }
 

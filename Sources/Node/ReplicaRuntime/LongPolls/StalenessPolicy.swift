@@ -4,6 +4,7 @@ import NodeServices
 import NodeSettings
 package import Primitives
 import Replication
+import Store
 
 /// Decides when this node is too far behind to keep clients waiting for changes.
 package final class StalenessPolicy: EnvironmentAccess {
@@ -34,6 +35,10 @@ package final class StalenessPolicy: EnvironmentAccess {
     package var permanentOutage: Outage? {
         if let outOfService = core.outOfService {
             return (.outOfService, outOfService.message(node: configuration.name))
+        }
+        // What the own store has now is not the state that its clients waited on.
+        if environment.hasShardLeft, core.shard == nil, core.groupStore.shards.ownPhase == .gone {
+            return (Problem.shardMoved.code, Problem.shardMoved.detail)
         }
         return core.isRemoved
             ? (.noLeader, policy.removalDetail) : nil

@@ -50,7 +50,7 @@ package final class StreamManager: EnvironmentAccess {
     func sendHead(
         _ handle: RequestHandle, _ head: consuming HTTP.Response, _ traits: RequestTraits, isFull: Bool
     ) -> Bool {
-        let isStopping = environment.isDraining
+        let isStopping = environment.endsLongRequests
         if isStopping || isFull {
             responder.reject(handle, isStopping ? .shuttingDown : .tooManyWatchers, traits)
             return false
@@ -77,7 +77,7 @@ package final class StreamManager: EnvironmentAccess {
                 handle,
                 isWritable: transport.outputCount(of: handle) <= streams.pauseThreshold(of: handle)
                     && buffers.mayBuffer(0, on: handle),
-                isStopping: environment.isDraining, at: now)
+                isStopping: environment.endsLongRequests, at: now)
             guard let step else { continue }
             if !step.lines.isEmpty, !transport.write(handle, step.lines) {
                 streams.remove(handle)

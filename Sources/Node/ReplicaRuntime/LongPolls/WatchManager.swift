@@ -77,12 +77,12 @@ package final class WatchManager: EnvironmentAccess {
         func isDue(_ table: inout WatchTable) -> Bool {
             !table.isIdle && table.hasWork(upTo: core.keyspace.revision, at: now)
         }
-        func step(_ node: inout RaftNode, wall: WallTime) {
-            table.step(node.replica.keyspace, at: now, wall: wall, into: &effects)
+        func step(_ keyspace: inout Keyspace, wall: WallTime) {
+            table.step(keyspace, at: now, wall: wall, into: &effects)
         }
         guard isDue(&table), core.keyspace.isHistoryComplete else { return }
         for token in table.takeReportRequests() { reportUnsent(on: RequestHandle(rawValue: token)) }
-        step(&core.node, wall: staleness.bookmarkTime)
+        step(&core.borrowedKeyspace, wall: staleness.bookmarkTime)
         performEffects()
     }
 

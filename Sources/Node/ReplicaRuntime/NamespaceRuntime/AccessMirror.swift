@@ -28,7 +28,6 @@ final class AccessMirror: EnvironmentAccess, AccessAuthority {
     /// The requests that the root replica has not replied to, by ID.
     private var catchUps: [UInt64: (ProblemCode?) -> Void] = [:]
     private var passwordChecks: [UInt64: (PasswordVerdict) -> Void] = [:]
-    private var lastID: UInt64 = 0
     /// They are handled in this replica's own turn.
     private var replies: [RootReply] = []
 
@@ -53,10 +52,15 @@ final class AccessMirror: EnvironmentAccess, AccessAuthority {
         replies = []
     }
 
-    func receive(_ reply: RootReply) { replies.append(reply) }
+    /// Takes a reply if it is to one of this mirror's requests, and returns whether it is.
+    @discardableResult func receive(_ reply: RootReply) -> Bool {
+        guard catchUps[reply.id] != nil || passwordChecks[reply.id] != nil else { return false }
+        replies.append(reply)
+        return true
+    }
 
     /// Whether the copy includes every change that this node knows of.
-    private var isCurrent: Bool { includes(root.snapshot.access.version) }
+    var isCurrent: Bool { includes(root.snapshot.access.version) }
     private func includes(_ rootVersion: UInt64) -> Bool { version.map { $0 >= rootVersion } ?? false }
 
     /// The version of the root group's permissions that the copy has; nil if there is no copy.
@@ -71,7 +75,9 @@ final class AccessMirror: EnvironmentAccess, AccessAuthority {
     var hasResults: Bool { !replies.isEmpty }
 
     /// A quiescent group has no client, so it updates its copy when the next request wakes it.
-    private var canPropose: Bool { core.leaderHint != nil && !core.raft.isQuiescent }
+    private var canPropose: Bool {
+        core.leaderHint != nil && !core.raft.isQuiescent && (core.shard == nil || core.acceptsWrites)
+    }
 
     var deadline: Instant {
         if !hasResults, waiting.isEmpty, isCurrent { return .never }
@@ -107,6 +113,7 @@ final class AccessMirror: EnvironmentAccess, AccessAuthority {
                 fatalError("a second reply")
             }
             resume(verdict)
+        case .delivered: break
         }
     }
 
@@ -133,9 +140,9 @@ final class AccessMirror: EnvironmentAccess, AccessAuthority {
     }
 
     func catchUp(then completion: @escaping (ProblemCode?) -> Void) {
-        lastID += 1
-        catchUps[lastID] = completion
-        root.send(.catchUp(id: lastID))
+        let id: UInt64 = root.nextID()
+        catchUps[id] = completion
+        root.send(.catchUp(id: id))
     }
 
     func isVerified(_ password: Redacted, of user: String) -> Bool {
@@ -148,13 +155,13 @@ final class AccessMirror: EnvironmentAccess, AccessAuthority {
         _ password: Redacted, of user: String, for client: WaitingClient,
         then completion: @escaping (PasswordVerdict) -> Void
     ) {
-        lastID += 1
+        let id: UInt64 = root.nextID()
         // Registered with the replica, so that a drain waits for the verdict.
         let token: UInt64 = core.pending.insert(
             .continuation { completion(.unchecked(Problem($0 ?? .shuttingDown))) })
-        passwordChecks[lastID] = { [core] in if core.pending.remove(token) != nil { completion($0) } }
+        passwordChecks[id] = { [core] in if core.pending.remove(token) != nil { completion($0) } }
         let version: UInt64? = passwordVersion(of: user)
         root.send(
-            .verifyPassword(id: lastID, password, user: user, version: version, address: client.address))
+            .verifyPassword(id: id, password, user: user, version: version, address: client.address))
     }
 }

@@ -18,13 +18,17 @@ package final class NamespaceReplica: EnvironmentAccess {
     private static let maxSleep = Instant.TimeAmount.milliseconds(500)
     /// A failing disk or link works now and then, and takes a while to count as failed again.
     private static let recoveryTime: Instant.TimeAmount = .seconds(5)
+    private static let submitTimeout: Instant.TimeAmount = .seconds(5)
 
     package let environment: NodeEnvironment
     package let directory: ReplicaDirectory
     package let hosted: HostedReplica
     package let core: ReplicaCore
     private let components: ReplicaComponents
-    private let mirror: AccessMirror
+    /// Serves the clients of the group's own store. In a carrier, it gets only requests about the group.
+    private let own: HostedShard
+    private let carried: CarriedShardHost
+    private let keeper: ShardKeeper
     private let root: RootLink
     private let clock: LoopClock
     private let locator: ReplicaLocator
@@ -40,12 +44,9 @@ package final class NamespaceReplica: EnvironmentAccess {
     package private(set) var isLeftBehind: Bool = false
     let observer: ReplicaObserver
     private var avoidedUntil: Instant = .zero
-    /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
-    /// credentials.
-    private var holdRequests: [UInt32: Request] = [:]
     /// Called when a turn begins.
     package var onWake: () -> Void = {}
-    private var detachedHolds: Set<RequestHandle> = []
+    package let outlet: ShardOutlet = ShardOutlet()
 
     /// Takes over the loaded state, and starts the workers.
     package init(
@@ -83,9 +84,9 @@ package final class NamespaceReplica: EnvironmentAccess {
         components = hosted.components
         clock = shared.clock
         let base: BaseComponents = components.base
-        mirror = AccessMirror(
-            core: base.core, submitter: base.submitter, access: base.shared.access,
-            passwords: base.shared.passwords, root: root, namespace: namespace.baseName)
+        own = HostedShard(namespace, ShardComponents(ownStoreOf: components), root: root, outlet: outlet)
+        carried = CarriedShardHost(in: components, root: root, outlet: outlet)
+        keeper = ShardKeeper(core: base.core, submitter: base.submitter, root: root, group: namespace)
         placement = PlacementFollower(
             core: base.core, submitter: base.submitter, root: root, namespace: namespace)
         observer = ReplicaObserver(
@@ -99,10 +100,13 @@ package final class NamespaceReplica: EnvironmentAccess {
         base.clocks.countersFrom = namespace.restored.countersFrom
         hosted.backups.lag.setGroup(createdAt: namespace.createdAt, isReady: namespace.isReady)
         try hosted.start(
-            locator: locator, authority: mirror,
+            locator: locator, authority: own.mirror,
             awaitsRestoredData: namespace.isRestoring && !namespace.isDeferred
                 && !namespace.isSeeded(on: directory.replica))
         base.admission.scheduler.onResume = { [weak self] in if self?.isClosed == false { self?.wake() } }
+        carried.onInput = base.admission.scheduler.onResume
+        base.delegates.shards = carried
+        components.drain.areDependentsDrained = { [unowned carried] in carried.isDrained }
     }
 
     /// Returns the group's members according to its own state and the catalogue, either of which may be
@@ -152,7 +156,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     package var servesRequests: Bool { acceptsClients && placement.namespace.servesClients }
     /// Whether the replica takes no new requests, but will still respond to some.
     package var isFinishingRequests: Bool {
-        !servesRequests && !isDrained && !components.handlers.isIdle
+        !servesRequests && !isDrained && !(own.isIdle && carried.isIdle)
     }
     package var isQuiescent: Bool { core.isQuiescent }
     /// The version of the permissions that this node has. The replica's copy follows it.
@@ -168,7 +172,43 @@ package final class NamespaceReplica: EnvironmentAccess {
             isLeftBehind: isLeftBehind, isWaking: isWaking, isQuiescent: isQuiescent, isDrained: isDrained,
             hasSizeLimit: core.keyspace.sizeLimit.isSet,
             outOfServiceReason: core.outOfService?.reason,
-            accessVersion: root.snapshot.freshness.isUsable ? mirror.version : nil)
+            accessVersion: root.snapshot.freshness.isUsable ? accessVersion : nil, shards: carried.summary)
+    }
+
+    private var accessVersion: UInt64? {
+        guard let version = own.mirror.version else { return nil }
+        return carried.isEmpty ? version : carried.accessVersion.map { min($0, version) }
+    }
+
+    /// The shards whose clients the replica serves.
+    package var shards: [HostedShard] {
+        (namespace.isCarrier ? [] : [own]) + carried.all.filter { !$0.hasLeft }.map(\.shard)
+    }
+
+    /// Returns a carried shard, or with nil the own store, in a turn that has begun.
+    package func wake(_ shard: ShardID?) -> HostedShard? {
+        wake()
+        return shard.map { carried.wake($0) } ?? own
+    }
+
+    /// Gives each shard a turn too.
+    package func wakeAll() {
+        wake()
+        carried.wakeAll()
+    }
+
+    /// Proposes a command to a shard, or to the group as a carrier. The outcome is nil if there is none.
+    package func submit(
+        _ command: CoordinationCommand, to address: ShardID, then completion: @escaping (Outcome?) -> Void
+    ) {
+        wake()
+        guard acceptsClients, core.groupStore.agreedLevel >= .sharedGroups else {
+            recordActivity()
+            return completion(nil)
+        }
+        hosted.submitter.submit(command, to: address, deadline: now + Self.submitTimeout) {
+            completion(try? $0.get())
+        }
     }
 
     /// Keeps the group from quiescing, or wakes it.
@@ -212,29 +252,38 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     package func receive(_ reply: RootReply) {
         guard !isClosed else { return }
-        mirror.receive(reply)
-        onWake()
+        if own.mirror.receive(reply) { return onWake() }
+        wake()
+        if !keeper.receive(reply) { carried.receive(reply) }
     }
 
     package func setPreferredLeader(_ replica: NodeID?) { placement.setPreferredLeader(replica) }
 
-    package func update(_ namespace: Namespace) {
+    package func update(_ namespace: Namespace, shards: ShardCatalogue) {
         invariant(namespace.group == directory.group, "a replica never changes its group")
         if namespace != placement.namespace { recordActivity() }
         if namespace.version != placement.namespace.version { components.operations.backups.flush() }
         placement.namespace = namespace
         environment.isJoining = namespace.isJoining(directory.replica)
         locator.update(namespace)
+        // A store that has become a carrier keeps its entry while it passes on its clients.
+        if !namespace.isCarrier { own.entry = namespace }
+        keeper.update(shards, of: namespace)
+        guard namespace.isCarrier else { return }
+        recordActivity()
+        carried.update(shards.shards(of: namespace))
     }
 
     // MARK: Turns
 
     package var deadline: Instant {
-        if isInTurn || mirror.hasResults { return .zero }
+        if isInTurn || own.mirror.hasResults { return .zero }
         return hasOutput ? min(nextTurn, nextWork) : nextTurn
     }
 
-    private var nextWork: Instant { min(hosted.turn.deadline, mirror.deadline, placement.deadline) }
+    private var nextWork: Instant {
+        min(hosted.turn.deadline, own.mirror.deadline, placement.deadline, carried.deadline, keeper.deadline)
+    }
 
     /// Begins a turn, if none has begun. Every input to the components must follow this call.
     package func wake() {
@@ -254,20 +303,36 @@ package final class NamespaceReplica: EnvironmentAccess {
         let replica = components.handlers
         core.node.setHasClients(
             hasOutput || !replica.isIdle || !replica.holds.isEmpty || environment.isStopping
-                || !placement.namespace.isSettled || replica.serviceChecks.isActive)
+                || !placement.namespace.isSettled || replica.serviceChecks.isActive || carried.hasClients
+                || keeper.isBusy)
         hosted.turn.runTimers()
-        mirror.advance()
+        own.mirror.advance()
+        carried.runTimers()
+        if !namespace.isReady { placement.setHasShards(keeper.hasFoundingShards) }
         placement.advance()
-        hosted.turn.replicate()
+        hosted.turn.replicate(onNewState: followOwnStore)
+        if environment.hasShardLeft, core.groupStore.shards.ownPhase == .gone { own.endLongRequests() }
         hosted.turn.deliver()
+        if environment.hasShardLeft { own.endLongRequests() }
+        carried.deliver()
+        keeper.advance()
         core.sharedAllowance?.finishTurn(&core.node)
         (isInTurn, isWaking) = (false, core.isUnconfirmed)
         updateProgress()
-        hasOutput =
-            components.handlers.hasOutput || !components.base.buffers.isEmpty
-            || !components.operations.downloads.isEmpty
+        hasOutput = hosted.turn.store.hasOutput || carried.hasOutput
         nextTurn = min(nextWork, now + Self.maxSleep * (isQuiescent ? 20 : 1))
     }
+
+    /// The own store's clients leave with it. Once they are gone, a carrier serves requests about the group.
+    private func followOwnStore() {
+        guard !core.groupStore.shards.ownPhase.isOwned, !own.entry.isCarrier else { return }
+        let isFinished: Bool =
+            namespace.isCarrier && environment.hasShardLeft && own.isIdle && !hasOutputOfOwn
+        environment.hasShardLeft = !isFinished
+        if isFinished { own.entry = namespace }
+    }
+
+    private var hasOutputOfOwn: Bool { hosted.turn.store.hasOutput }
 
     private func updateProgress() {
         let hasEvidence: Bool = core.node.isLeftBehind(at: now)
@@ -282,43 +347,37 @@ package final class NamespaceReplica: EnvironmentAccess {
     package func drainMailbox() {
         wake()
         hosted.drainMailbox()
+        // A snapshot may have replaced the state.
+        carried.followState()
+        followOwnStore()
     }
 
-    package func route(_ request: Request, on handle: RequestHandle) {
+    /// Passes a request to a carried shard, or with nil or a shard that is not here to the own store.
+    package func route(_ request: Request, to shard: ShardID?, on handle: RequestHandle) {
         wake()
-        if !request.hasPathPrefix("/kv/"), !request.hasPathPrefix("/peer/"),
-            components.base.transport.origin(of: handle) == nil
-        {
-            holdRequests[handle.slot] = request
-            holdRequests[handle.slot]?.body = []
-        }
-        hosted.route(request, on: handle)
-    }
-
-    /// Gives up the holds for another replica to continue, and returns those that this node must relay.
-    package func detachHolds() -> [(HoldDescriptor, Request, RequestHandle)] {
-        wake()
-        detachedHolds = detachedHolds.filter { components.base.transport.isWaiting($0) }
-        return components.handlers.holds.detachAll().compactMap { handle, hold in
-            detachedHolds.insert(handle)
-            return holdRequests[handle.slot].map { (hold, $0, handle) }
+        if carried.isEmpty || !carried.route(request, to: shard, on: handle) {
+            own.route(request, on: handle)
         }
     }
 
-    package var hasHolds: Bool { !components.handlers.holds.isEmpty }
+    /// Gives up the holds for another replica to continue.
+    package func detachHolds() {
+        wakeAll()
+        for shard in [own] + carried.all.map(\.shard) { shard.detachHolds() }
+    }
+
+    package var hasHolds: Bool { own.hasHolds || carried.hasHolds }
 
     package func requestClosed(_ handle: RequestHandle) {
         wake()
-        holdRequests[handle.slot] = nil
-        let inFlight: InFlightRequests = components.base.inFlight
-        let hasResponded: Bool = inFlight.last(on: handle)?.isConcluded == true
-        hosted.requestClosed(handle)
-        if hasResponded { inFlight.remove(handle) }
+        carried.wakeOwner(of: handle)?.requestClosed(handle)
+        own.requestClosed(handle)
     }
 
     package func requestDrained(_ handle: RequestHandle) {
         wake()
-        hosted.requestDrained(handle)
+        carried.wakeOwner(of: handle)?.requestDrained(handle)
+        own.requestDrained(handle)
     }
 
     // MARK: Stopping
@@ -329,23 +388,18 @@ package final class NamespaceReplica: EnvironmentAccess {
         guard !environment.isStopping else { return }
         recordActivity()
         components.drain.begin()
-        if awaitingDownloads { backups.flush() }
+        if awaitingDownloads { for shard in shards { shard.backups.flush() } }
     }
 
     package var isDrained: Bool { components.drain.isDrained }
 
     /// Asks the workers to stop, and disconnects the clients that still wait for a response.
     package func close() {
-        let transport = components.base.transport
-        for (handle, _) in components.base.inFlight.all {
-            if transport.isWaiting(handle), !detachedHolds.contains(handle) { transport.close(handle) }
-            components.base.inFlight.remove(handle)
-        }
         invariant(!isClosed, "the replica is already closed")
         isClosed = true
         onWake = {}
-        components.base.admission.scheduler.isClosed = true
-        mirror.cancel()
+        carried.closeAll()
+        own.close()
         account.close()
         components.operations.exporter.contribute(isClosing: true)
         hosted.requestStop()

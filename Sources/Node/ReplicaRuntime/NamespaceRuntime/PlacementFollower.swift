@@ -25,6 +25,8 @@ final class PlacementFollower: EnvironmentAccess {
         self.namespace = namespace
     }
 
+    func setHasShards(_ hasShards: Bool) { reconciler.hasShards = hasShards }
+
     func setPreferredLeader(_ replica: NodeID?) { reconciler.preferredLeader = replica }
 
     var deadline: Instant {
@@ -40,6 +42,7 @@ final class PlacementFollower: EnvironmentAccess {
 
     private var mustDivideQuotas: Bool {
         namespace.sharding.count > 1 && core.isLeader && core.keyspace.hasUndividedQuotas
+            && core.acceptsWrites
     }
 
     /// The first quota is divided at once, so that the writes which follow it can't take it whole.

@@ -45,6 +45,8 @@ package struct ReplicaStatistics: Sendable {
     package var logicalBytes: Int = 0
     package var logBytes: Int = 0
     package var unappliedEntries: Int = 0
+    /// The shards whose clients the replica serves.
+    package var shards: [ShardStatistics] = []
 
     package init(group: GroupID) { health.group = group }
 
@@ -93,8 +95,9 @@ package struct ReplicaStatistics: Sendable {
         if core.isReady, core.keyspace.dependsOnHosts {
             failedHosts = core.keyspace.failedHosts
         }
-        keyCount = core.keyspace.count
-        logicalBytes = core.keyspace.logicalBytes
+        keyCount = core.keyspace.countInGroup
+        logicalBytes = core.keyspace.logicalBytesInGroup
+        shards = replica.shards.map(ShardStatistics.init)
         logBytes = replica.observer.logBytes
         unappliedEntries = Int(core.raft.commit - min(core.raft.commit, core.keyspace.appliedIndex))
     }

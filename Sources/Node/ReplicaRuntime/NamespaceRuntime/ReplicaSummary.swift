@@ -4,7 +4,7 @@ package struct ReplicaSummary: Equatable, Sendable {
     package static let starting: ReplicaSummary = ReplicaSummary(
         acceptsClients: false, servesRequests: false, isLeftBehind: false, isWaking: false,
         isQuiescent: false, isDrained: false,
-        hasSizeLimit: false, outOfServiceReason: nil, accessVersion: nil)
+        hasSizeLimit: false, outOfServiceReason: nil, accessVersion: nil, shards: ShardSummary())
 
     /// Whether clients should use the replica. One that is joining or has left has no current data.
     package let acceptsClients: Bool
@@ -20,6 +20,7 @@ package struct ReplicaSummary: Equatable, Sendable {
     package let outOfServiceReason: String?
     /// The version of the permissions that the replica has; nil if it can't rely on them.
     let accessVersion: UInt64?
+    package let shards: ShardSummary
 
     /// Whether the replica knows how fresh its state is, and has this version of the permissions.
     package func isReady(accessVersion needed: UInt64?) -> Bool {

@@ -41,11 +41,23 @@ package enum RootRequest: Sendable {
     case catchUp(id: UInt64)
     /// Checks a password against this version of the user's hash.
     case verifyPassword(id: UInt64, Redacted, user: String, version: UInt64?, address: String)
+    /// Has another group apply a step of a move.
+    case deliver(id: UInt64, ChangeShard, to: GroupID)
+    /// Has a shard apply a release, in whichever group has it now.
+    case release(CoordinationCommand, in: ShardID)
 }
 
 package enum RootReply: Sendable {
     case caughtUp(id: UInt64, accessVersion: UInt64, failure: ProblemCode?)
     case verdict(id: UInt64, PasswordVerdict)
+    /// The result is nil if it is unknown.
+    case delivered(id: UInt64, ShardChange?)
+
+    var id: UInt64 {
+        switch self {
+        case .caughtUp(let id, _, _), .verdict(let id, _), .delivered(let id, _): id
+        }
+    }
 }
 
 /// A replica's only connection to the root group. Everything that crosses it is `Sendable`.
@@ -53,9 +65,15 @@ package final class RootLink {
     var snapshot: RootSnapshot
     /// Queues a request. The root replica handles it later, outside this replica's turn.
     let send: (RootRequest) -> Void
+    private var lastID: UInt64 = 0
 
     package init(snapshot: RootSnapshot, send: @escaping (RootRequest) -> Void) {
         self.snapshot = snapshot
         self.send = send
+    }
+
+    func nextID() -> UInt64 {
+        lastID += 1
+        return lastID
     }
 }

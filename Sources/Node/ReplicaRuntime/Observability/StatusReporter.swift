@@ -65,7 +65,7 @@ package final class StatusReporter: EnvironmentAccess {
         var laggingNodes = health.laggingNodes
         if isPlanted(.behindPassesForWell) { laggingNodes = [] }
         var status = NodeView(
-            node: core.node, configuration: configuration, memberList: memberList,
+            node: core.node, keyspace: core.keyspace, configuration: configuration, memberList: memberList,
             leaderHint: core.leaderHint,
             now: now,
             isClockWrong: clocks.wallClock.isWrong, isStopping: environment.isStopping,
@@ -116,6 +116,8 @@ package final class StatusReporter: EnvironmentAccess {
 /// them all directly from noncopyable values took minutes to compile.
 private struct NodeView {
     let node: RaftNode
+    /// The store that the status describes.
+    let keyspace: Keyspace
     let configuration: NodeConfiguration
     let memberList: MemberList
     let leaderHint: ResponseContext.Leader?
@@ -139,7 +141,6 @@ private struct NodeView {
         faults: FaultStatus?
     ) -> NodeStatus {
         let raft = node.replica.raft
-        let keyspace = node.replica.keyspace
         var status = NodeStatus()
         status.id = memberList.localID
         status.clusterID = memberList.cluster
@@ -152,7 +153,7 @@ private struct NodeView {
         status.leaderSince = leaderSince
         status.uptime = now - startedAt
         status.commitIndex = raft.commit
-        status.appliedIndex = keyspace.appliedIndex
+        status.appliedIndex = node.replica.keyspace.appliedIndex
         status.lastIndex = raft.lastIndex
         status.firstIndex = raft.firstIndex
         status.durableIndex = raft.durableIndex

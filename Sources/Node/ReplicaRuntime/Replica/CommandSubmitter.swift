@@ -58,13 +58,29 @@ package final class CommandSubmitter: EnvironmentAccess {
         propose(write)
     }
 
-    private func propose(_ write: Write) {
-        func scannedKeys(in node: inout RaftNode) -> Int {
-            node.replica.keyspace.scannedKeys(of: write.operation, upTo: Self.maxCountedKeys)
-        }
-        let keys: Int = scannedKeys(in: &core.node)
+    private func propose(_ write: consuming Write) {
+        write.address = core.shard
+        let keys: Int = Self.scannedKeys(of: write.operation, in: &core.borrowedKeyspace)
         core.step(.write(write))
         scheduler.recordWrite(write.token, Self.load(of: &core.node), scannedKeys: keys, at: now)
+    }
+
+    private static func scannedKeys(of operation: Store.Operation, in keyspace: inout Keyspace) -> Int {
+        keyspace.scannedKeys(of: operation, upTo: maxCountedKeys)
+    }
+
+    /// Proposes a command on the node's own behalf to any shard of the group, or to the group as a carrier.
+    func submit(
+        _ command: CoordinationCommand, to address: ShardID, deadline: Instant,
+        then completion: @escaping (Result<Outcome, Problem>) -> Void
+    ) {
+        var write: Write = Write(
+            token: core.pending.insert(.proposal(completion)), requestID: core.nextRequestID(),
+            operation: .coordinate(command), deadline: deadline)
+        write.address = address
+        write.isInternal = true
+        permissions.sign(&write, on: nil)
+        core.step(.write(write))
     }
 
     /// Updates the write window after the turn's outcomes.
@@ -92,8 +108,10 @@ package final class CommandSubmitter: EnvironmentAccess {
 
     /// Proposes a command on the node's own behalf. No client waits for its outcome.
     package func submitInternal(_ command: CoordinationCommand) {
+        let isRelease: Bool = policy.isMovable && LeaseTraffic.includes(.coordinate(command), in: nil)
         submit(
-            .coordinate(command), token: core.pending.insert(.background), id: core.nextRequestID(),
+            .coordinate(command), token: core.pending.insert(isRelease ? .release(command) : .background),
+            id: core.nextRequestID(),
             deadline: now + .seconds(60), on: nil)
     }
 

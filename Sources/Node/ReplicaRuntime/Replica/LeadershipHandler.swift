@@ -58,7 +58,7 @@ final class LeadershipHandler: EnvironmentAccess {
         guard let leader = core.leaderHint, quorum.failureReason == nil else {
             return responder.reject(handle, .noLeader, plan.traits)
         }
-        if let name = plan.to, core.keyspace.memberList.member(named: name)?.role == .learner {
+        if let name = plan.to, core.groupStore.memberList.member(named: name)?.role == .learner {
             return finish(.rejected("\(name) can't lead: it is a learner"))
         }
         if plan.to == leader.name {
@@ -92,7 +92,7 @@ final class LeadershipHandler: EnvironmentAccess {
         _ plan: TransferPlan, from: String, term: Term, _ waiter: Waiter, isOver: Bool
     ) {
         let outcome: API.TransferOutcome
-        if let leader = core.leaderHint, leader.name != from, core.keyspace.appliedTerm > term {
+        if let leader = core.leaderHint, leader.name != from, core.groupStore.appliedTerm > term {
             outcome =
                 plan.to ?? leader.name == leader.name
                 ? .transferred(from: from, to: leader.name, term: core.raft.term)

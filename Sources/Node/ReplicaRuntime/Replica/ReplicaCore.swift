@@ -1,65 +1,122 @@
 package import API
 public import Consensus
 import NodeSettings
-import Platform
-package import Primitives
+public import Primitives
 public import Replication
 import Security
 public import Store
 
-/// The replica's state machine and the requests that wait for it: the part of a ``HostedReplica`` that
-/// components share.
+/// The replica's state machine and the requests that wait for one of its stores: the part of a
+/// ``HostedReplica``, or of a shard that it carries, that components share.
 @usableFromInline package final class ReplicaCore: EnvironmentAccess {
     private static let maxFullMeshSize: Int = 8
 
     @usableFromInline package let environment: NodeEnvironment
-    /// The node's state machine. Never assign it to a variable on a hot path, because the copy retains every
-    /// buffer of the store.
-    @usableFromInline package var node: RaftNode
-    /// Whether this node may vote yet, and the state of the startup checks that decide this.
-    package var eligibility: VoteEligibility
-    package var pending = RequestTable()
-    /// The leader according to the last transition that was handled.
-    var leaderID: NodeID? {
-        didSet { updateLeaderHint() }
-    }
-    /// Its name and URL. They are cached, because every response has them.
-    package private(set) var leaderHint: ResponseContext.Leader?
-    package var leaderSince: WallTime?
-    /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
-    /// at the end of each event loop iteration.
-    package var outOfService: OutOfService?
+    private let group: GroupCore
+    @usableFromInline let nodeAddress: UnsafeMutablePointer<RaftNode>
+    @usableFromInline let ownStore: UnsafePointer<Keyspace>
+    /// The carried shard that the components serve; nil for the group's own store.
+    @usableFromInline package let shard: ShardID?
+    /// The shard's last state, once the group has dropped it.
+    private var lastState: UnsafeMutablePointer<Keyspace>?
+    package var pending: RequestTable
     /// The members that the notice of their removal did not reach, until `HostFailureMonitor` takes them.
     package var silentLeavers: [(name: String, address: String)] = []
-    /// Nil for the root replica, which has an allowance of its own.
-    package let sharedAllowance: SharedAllowance?
-    private var requestIDs: RequestIDGenerator
 
-    package init(
+    package convenience init(
         environment: NodeEnvironment, replica: consuming Replica, eligibility: VoteEligibility, seed: UInt64
     ) {
-        self.environment = environment
-        self.eligibility = eligibility
-        sharedAllowance =
-            environment.policy.sharesBudgets
-            ? SharedAllowance(account: environment.account, pendingLimit: replica.limits.pendingBytes) : nil
-        node = RaftNode(
-            cluster: environment.memberList.cluster, peers: environment.memberList.peers.map(\.id),
-            replica: replica,
-            incarnation: Entropy.seed())
-        requestIDs = RequestIDGenerator(seed: seed)
-        environment.onMemberListChange = { [weak self] in self?.updateLeaderHint() }
+        self.init(
+            nil, number: 0,
+            in: GroupCore(environment: environment, replica: replica, eligibility: eligibility, seed: seed),
+            environment: environment)
     }
 
-    private func updateLeaderHint() {
-        leaderHint = leaderID.flatMap(memberList.member).map {
-            ResponseContext.Leader(name: $0.name, url: $0.clientURL)
-        }
+    /// Creates the core of a shard beside that of the own store. `number` marks the tokens of its requests.
+    convenience init(_ shard: ShardID, number: UInt64, beside own: ReplicaCore, environment: NodeEnvironment)
+    {
+        self.init(shard, number: number, in: own.group, environment: environment)
+    }
+
+    private init(_ shard: ShardID?, number: UInt64, in group: GroupCore, environment: NodeEnvironment) {
+        self.environment = environment
+        self.group = group
+        self.shard = shard
+        nodeAddress = group.node
+        ownStore = group.ownStore
+        pending = RequestTable(owner: number)
+    }
+
+    deinit {
+        lastState?.deinitialize(count: 1)
+        lastState?.deallocate()
+    }
+
+    /// The node's state machine. Never assign it to a variable on a hot path, because the copy retains every
+    /// buffer of the store.
+    @inlinable @inline(__always) package var node: RaftNode {
+        unsafeAddress { UnsafePointer(nodeAddress) }
+        unsafeMutableAddress { nodeAddress }
     }
 
     // These are inlined, so that reading one field does not copy the whole value.
-    @inlinable @inline(__always) package var keyspace: Keyspace { node.replica.keyspace }
     @inlinable @inline(__always) package var raft: Raft { node.replica.raft }
+    /// The store that the components serve.
+    @inlinable @inline(__always) package var keyspace: Keyspace { unsafeAddress { storeAddress } }
+    /// The same, to be passed `inout` to a function that only reads it, which then gets no copy.
+    @inlinable @inline(__always) var borrowedKeyspace: Keyspace {
+        unsafeAddress { storeAddress }
+        unsafeMutableAddress { UnsafeMutablePointer(mutating: storeAddress) }
+    }
+    /// The group's own store, which has its members and the position of its log.
+    @inlinable @inline(__always) package var groupStore: Keyspace { unsafeAddress { ownStore } }
+
+    @inlinable @inline(__always) var storeAddress: UnsafePointer<Keyspace> {
+        shard == nil ? ownStore : shardAddress
+    }
+
+    @usableFromInline var shardAddress: UnsafePointer<Keyspace> {
+        if let lastState { return UnsafePointer(lastState) }
+        return shard.flatMap { RaftNode.shard($0, in: ownStore) } ?? ownStore
+    }
+
+    /// Lets the shard's remaining requests see the state that it had when the group dropped it.
+    func keep(lastState state: Keyspace) {
+        guard lastState == nil else { return }
+        lastState = .allocate(capacity: 1)
+        lastState?.initialize(to: state)
+    }
+
+    /// Whether the group applies the store's writes.
+    var acceptsWrites: Bool {
+        guard !environment.hasShardLeft else { return false }
+        guard let shard else { return groupStore.shards.ownPhase == .active }
+        return groupStore.shards.record(of: shard)?.phase == .active
+    }
+
+    /// Whether this node may vote yet, and the state of the startup checks that decide this.
+    package var eligibility: VoteEligibility {
+        _read { yield group.eligibility }
+        _modify { yield &group.eligibility }
+    }
+    /// The leader according to the last transition that was handled.
+    var leaderID: NodeID? {
+        get { group.leaderID }
+        set { group.leaderID = newValue }
+    }
+    package var leaderHint: ResponseContext.Leader? { group.leaderHint }
+    package var leaderSince: WallTime? {
+        get { group.leaderSince }
+        set { group.leaderSince = newValue }
+    }
+    /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
+    /// at the end of each event loop iteration.
+    package var outOfService: OutOfService? {
+        get { group.outOfService }
+        set { group.outOfService = newValue }
+    }
+    /// Nil for the root replica, which has an allowance of its own.
+    package var sharedAllowance: SharedAllowance? { group.sharedAllowance }
 
     /// When the replica was last known to be up to date.
     package var currentAsOf: Instant? { node.replica.currentAsOf }
@@ -86,7 +143,7 @@ public import Store
         // The other hosts learn a new address only from this node.
         let local: MemberList.Member = memberList.localMember
         guard [local.url, configuration.advertise].contains(local.committedURL) else { return [] }
-        let hosts: Set<NodeID> = Set(keyspace.memberList.all.lazy.filter { $0.role == .learner }.map(\.id))
+        let hosts: Set<NodeID> = Set(groupStore.memberList.all.lazy.filter { $0.role == .learner }.map(\.id))
         return hosts.contains(memberList.localID) ? hosts.subtracting(raft.configuration.voters) : []
     }
 
@@ -128,12 +185,12 @@ public import Store
         node.replica.raft.isUnconfirmed(at: now)
     }
 
-    package func nextRequestID() -> RequestID { requestIDs.next(at: wall) }
+    package func nextRequestID() -> RequestID { group.requestIDs.next(at: wall) }
 
     /// Returns the node state that every response includes.
     package func responseContext() -> ResponseContext {
         ResponseContext(
-            revision: node.replica.keyspace.revision, term: node.replica.raft.term, leader: leaderHint)
+            revision: keyspace.revision, term: node.replica.raft.term, leader: leaderHint)
     }
 
     /// The time since this node was last known to be up to date, in milliseconds; nil if it has not been up
@@ -142,7 +199,7 @@ public import Store
 
     /// Whether clients need a token, a password or a certificate.
     package var requiresCredentials: Bool {
-        node.replica.keyspace.access.isEnabled || configuration.tls?.clientAuthorities != nil
+        keyspace.access.isEnabled || configuration.tls?.clientAuthorities != nil
     }
 
     /// Why the node has no vote; nil if it has one.
@@ -153,7 +210,7 @@ public import Store
     /// Returns a function that maps the ID of a replicated timer, such as a lease's expiry, to its remaining
     /// time on this node's clock.
     package func timeLeft() -> @Sendable (UInt64) -> Int64? {
-        let (queue, now) = (node.replica.timers, now)
+        let (queue, now) = (node.replica.timers(of: shard), now)
         return { queue.timeLeft(on: $0, at: now)?.milliseconds }
     }
 }

@@ -225,7 +225,9 @@ final class CoordinationHandler: EnvironmentAccess {
         }
         let start = inFlight[handle]?.startedAt ?? now
         let end = waiters.waitDeadline(of: handle, options, since: start)
-        guard now < end, !environment.isStopping, !waiters.isFull else { return false }
+        guard now < end, !environment.isStopping, !environment.hasShardLeft, !waiters.isFull else {
+            return false
+        }
         guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
             waiters.finishRetry(handle)
             return true

@@ -49,7 +49,7 @@ final class DeferredResponses: EnvironmentAccess {
 
     private func check() {
         for wait in exchange(&waiting, with: []) where responder.transport.isWaiting(wait.handle) {
-            if !wait.respond(now >= wait.deadline || environment.isDraining) { waiting.append(wait) }
+            if !wait.respond(now >= wait.deadline || environment.endsLongRequests) { waiting.append(wait) }
         }
         nextCheck = waiting.isEmpty ? .never : now + Self.interval
     }

@@ -61,7 +61,8 @@ final class GrantVerifier: EnvironmentAccess {
                 duration: duration, waited: max(0, (granted - since).milliseconds), age: age(of: request))
         }
         for timer in core.keyspace.limitTimers(ofGrant: outcome, to: action) {
-            validity.limit = min(validity.limit, core.node.replica.leastTimeLeft(on: timer, at: now))
+            validity.limit = min(
+                validity.limit, core.node.replica.leastTimeLeft(on: timer, in: core.shard, at: now))
         }
         return validity
     }

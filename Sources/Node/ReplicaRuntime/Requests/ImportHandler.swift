@@ -40,6 +40,8 @@ final class ImportHandler: EnvironmentAccess {
 
     /// Queues an import's next step, given the outcome of its last command if it had one.
     func advance(_ importing: PendingRequest.ImportState, after outcome: BatchOutcome? = nil) {
+        // Once part of the import is applied, it must not start again in another group.
+        if case .outcome? = outcome { inFlight[importing.handle]?.routable = nil }
         let token: UInt64 = core.pending.insert(.importing(importing))
         scheduler.proceed(importing.ticket, .bulk, isWrite: true) { [self, queuedAt = now] in
             guard core.pending.remove(token) != nil else { return }

@@ -33,6 +33,8 @@ package final class InFlightRequest: Ticket {
     var waitingSince: Instant?
     /// A time before the request's grant began, if a later one than its start is known.
     var grantedAfter: Instant?
+    /// A namespace's request until its response begins, so that it can be routed again if its shard moves.
+    var routable: Request?
     fileprivate var generation: UInt32 = 0
     fileprivate var owner: Int = 0
     /// The request without its body. It is kept while authentication is off, so that its credentials can be

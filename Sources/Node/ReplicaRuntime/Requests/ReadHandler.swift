@@ -189,7 +189,7 @@ final class ReadHandler: EnvironmentAccess {
         _ plan: ReadPlan, on handle: RequestHandle, _ consistency: ResponseContext.Consistency,
         since start: Instant, _ readIndex: Instant.TimeAmount?
     ) {
-        if consistency == .stale, let wanted = plan.freshness.minRevision,
+        if consistency == .stale, !environment.hasShardLeft, let wanted = plan.freshness.minRevision,
             core.keyspace.revision < wanted
         {
             return longPolls.park(
@@ -312,11 +312,14 @@ final class ReadHandler: EnvironmentAccess {
         _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext
     ) -> ReadResult {
         // Passed `inout`, because reading the property would copy the state.
-        func render(from node: inout RaftNode) -> ReadResult {
+        func render(from keyspace: inout Keyspace) -> ReadResult {
             responder.api.render(
-                read: plan, keyspace: node.replica.keyspace, context: context)
+                read: plan, keyspace: keyspace, context: context)
         }
-        guard let known = inFlight.caller(on: handle) else { return render(from: &core.node) }
+        guard !environment.hasShardLeft else {
+            return .response(responder.api.problem(.shardMoved, traits: plan.traits, context: context))
+        }
+        guard let known = inFlight.caller(on: handle) else { return render(from: &core.borrowedKeyspace) }
         // Check the caller's permissions again only if they may have changed since the request arrived, which
         // is rare.
         if !permissions.isCurrent(known), let rejection = permissions.rejection(on: handle) {
@@ -325,12 +328,14 @@ final class ReadHandler: EnvironmentAccess {
         }
         switch plan.target {
         // The permission for the key was already checked, so nothing needs filtering.
-        case .key, .history: return render(from: &core.node)
+        case .key, .history: return render(from: &core.borrowedKeyspace)
         default:
             return responder.api.render(
                 read: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context)
         }
     }
+
+    var hasHistoricalReads: Bool { !historicalReads.isEmpty }
 
     /// Responds to the reads that waited for the revision history to be complete.
     func resumeHistoricalReads() {

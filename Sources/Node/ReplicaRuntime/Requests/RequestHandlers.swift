@@ -33,7 +33,6 @@ package final class RequestHandlers: EnvironmentAccess {
     private var effects: [NodeEffect] = []
     private var readableTokens: [UInt64] = []
 
-    let voteCheck: VoteEligibilityCheck
     let staleness: StalenessPolicy
     package let longPolls: LongPollManager
     package let streamer: StreamManager
@@ -53,6 +52,8 @@ package final class RequestHandlers: EnvironmentAccess {
     let leadership: LeadershipHandler
     let heartbeats: HeartbeatHandler
     package let serviceChecks: ServiceCheckMonitor
+    /// Called with a release that was not applied, because another group has the shard.
+    var onReleaseMoved: (CoordinationCommand) -> Void = { _ in }
 
     init(base: BaseComponents, network: NetworkComponents) {
         (environment, core) = (base.environment, base.core)
@@ -62,10 +63,6 @@ package final class RequestHandlers: EnvironmentAccess {
         submitter = base.submitter
         calls = base.admission.scheduler
         clock = base.shared.clock
-        voteCheck = VoteEligibilityCheck(
-            core: base.core, peerChannel: base.peerChannel, responder: base.responder,
-            logWorkers: base.shared.workers.logs(for: base.environment), validator: network.validator,
-            peerSender: network.peerSender)
         staleness = StalenessPolicy(environment: base.environment, core: base.core, clock: clock)
         longPolls = LongPollManager(
             core: base.core, waiters: base.waiters, outbox: base.outbox, tracer: base.tracer,
@@ -141,6 +138,7 @@ package final class RequestHandlers: EnvironmentAccess {
         if core.deadline <= now { core.step(.timeout) }
         explainer.recordTurnEnd()
         core.node.endTurn(at: now, wall: logTime, into: &effects)
+        delegates.shards?.followState()
     }
 
     // MARK: Effects
@@ -148,16 +146,27 @@ package final class RequestHandlers: EnvironmentAccess {
     /// Performs the effects of this event loop iteration, in order. Reads are rendered last, so that they
     /// delay no request to a peer.
     func performEffects(delegate: some EffectPerformer) {
-        for index in effects.indices { perform(effects[index], delegate) }
+        let shards: CarriedShardHost? = delegates.shards.flatMap { $0.isEmpty ? nil : $0 }
+        for index in effects.indices {
+            guard case .client(let effect) = effects[index] else {
+                delegate.perform(effects[index])
+                continue
+            }
+            if shards?.perform(effect) != true { perform(effect, delegate) }
+        }
         if !effects.isEmpty { effects.removeAll(keepingCapacity: true) }
         submitter.finishTurn()
+        finishReads(delegate)
+        shards?.finishEffects()
+    }
+
+    func finishReads(_ delegate: some EffectPerformer) {
         guard !readableTokens.isEmpty else { return }
         for token in readableTokens { finishRead(token, delegate) }
         readableTokens.removeAll(keepingCapacity: true)
     }
 
-    private func perform(_ effect: NodeEffect, _ delegate: some EffectPerformer) {
-        guard case .client(let replicaEffect) = effect else { return delegate.perform(effect) }
+    func perform(_ replicaEffect: ReplicaEffect, _ delegate: some EffectPerformer) {
         switch replicaEffect {
         case .applied(let token, let id, let outcome): finishWrite(token, id, outcome)
         case .rejected(let token, let id, let rejection): failWrite(token, id, rejection, delegate)
@@ -175,7 +184,8 @@ package final class RequestHandlers: EnvironmentAccess {
             serviceChecks.restart(isInDoubt: transition.reason == .quorumLost)
         case .messageEnded(let offset, let wasTaken): messages.messageEnded(at: offset, wasTaken: wasTaken)
         case .deliver, .announced: delegates.state?.perform(replicaEffect)
-        case .traced: delegate.perform(effect)
+        case .traced: delegate.perform(.client(replicaEffect))
+        case .inShard: break  // The shard has no components yet, or no longer.
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // `RaftNode` has these.
         }
     }
@@ -189,7 +199,7 @@ package final class RequestHandlers: EnvironmentAccess {
         case .proposal(let completion), .inboxWrite(_, let completion): completion(.success(outcome))
         case .read, .local, .message, .messages, .log, .largeBody, .continuation, .inboxRead,
             .hashing,
-            .background, nil:
+            .background, .release, nil:
             break
         }
     }
@@ -204,6 +214,7 @@ package final class RequestHandlers: EnvironmentAccess {
             case .notLeader: (.notLeader, nil)
             case .overloaded: (.overloaded, nil)
             case .storageFull: delegate.spaceRejection
+            case .moved: (Problem.shardMoved.code, Problem.shardMoved.detail)
             case .unknown: (.outcomeUnknown, nil)
             }
         switch core.pending.remove(token) {
@@ -212,6 +223,7 @@ package final class RequestHandlers: EnvironmentAccess {
         case .proposal(let completion), .inboxWrite(_, let completion):
             completion(.failure(Problem(code, detail)))
         case .renewal(let handle, _): holds.retryRenewal(of: handle)
+        case .release(let command): if rejection == .moved { onReleaseMoved(command) }
         case .read, .local, .message, .messages, .log, .largeBody, .continuation, .inboxRead, .hashing,
             .background, nil:
             break
@@ -219,6 +231,8 @@ package final class RequestHandlers: EnvironmentAccess {
     }
 
     private func finishRead(_ token: UInt64, _ delegate: some EffectPerformer) {
+        // The read index may follow a seal, after which another group has newer data.
+        if environment.hasShardLeft { return failRead(token, Problem.shardMoved.code, delegate) }
         switch core.pending.remove(token) {
         case .read(let handle, let plan, let start):
             reads.attempt(plan, on: handle, consistency: .linearizable, since: now, readIndex: now - start)
@@ -234,6 +248,10 @@ package final class RequestHandlers: EnvironmentAccess {
             case .noQuorum: .noQuorum
             case .overloaded: .overloaded
             }
+        failRead(token, code, delegate)
+    }
+
+    private func failRead(_ token: UInt64, _ code: ProblemCode, _ delegate: some EffectPerformer) {
         switch core.pending.remove(token) {
         case .read(let handle, let plan, let start): reads.fail(plan, on: handle, since: start, code)
         case let request?: delegate.resume(request, failure: code)
@@ -274,6 +292,12 @@ package final class RequestHandlers: EnvironmentAccess {
     /// Whether a response or stream may be waiting for its client to read.
     package var hasOutput: Bool { !watches.isEmpty || streams.count > 0 || writes.hasDeferredResponses }
 
+    /// Whether the requests in flight need only their outcomes, and no turn.
+    var isQuiet: Bool {
+        waiters.isEmpty && calls.pendingCount == 0 && !hasOutput && holds.isEmpty && deferred.isEmpty
+            && !reads.hasHistoricalReads
+    }
+
     // MARK: Shutdown
 
     /// Whether no request waits for this replica.
@@ -284,7 +308,7 @@ package final class RequestHandlers: EnvironmentAccess {
 
     /// Ends all waiting requests and streams at shutdown.
     func endLongRequests() {
-        invariant(environment.isDraining, "new long requests would take their place")
+        invariant(environment.endsLongRequests, "new long requests would take their place")
         waiters.endAll()
         longPolls.resumeDue()
         holds.endAll()

@@ -22,7 +22,7 @@ struct RequestResumer {
         case .message, .messages, .largeBody: delegates.requests?.resume(request, failure: failure)
         case .continuation(let resume), .inboxRead(_, let resume): resume(failure)
         case .read, .write, .importing, .log, .renewal, .inboxWrite, .proposal, .hashing,
-            .background:
+            .background, .release:
             break
         }
     }

@@ -28,6 +28,9 @@ package final class RequestRouter: EnvironmentAccess {
         let refusals: RefusalResponder
     }
 
+    /// In a carried shard, takes the requests that concern its group.
+    var groupRouter: ((Request, RequestHandle) -> Void)?
+
     init(
         core: ReplicaCore, tracer: RequestTracer, responder: Responder,
         peers: @escaping (Request, RequestHandle) -> Void,
@@ -64,8 +67,10 @@ package final class RequestRouter: EnvironmentAccess {
         let (plan, route) =
             planned.map { (isAdmitted ? $0.bodyPlan ?? $0.plan : $0.plan, $0.route) }
             ?? responder.api.planAndRoute(for: request, defersBody: !isAdmitted)
+        if let groupRouter, plan.concernsGroup { return groupRouter(request, handle) }
         let record: InFlightRequest = InFlightRequest(
             audited: .of(request, plan, on: route), connectionInfo: connection, startedAt: now)
+        if responder.onMoved != nil { record.routable = request }
         inFlight.begin(record, on: handle)
         if let trace = responder.api.trace(of: request) {
             tracer.begin(trace, method: request.method, route: route, on: handle)
@@ -115,5 +120,20 @@ extension RequestRouter: Frontend {
 
     func refuse(_ call: NativeCall, _ refusal: Refusal) {
         refusals.send(refusal, of: call.record, responder.api.traits(of: call.request), on: call.handle)
+    }
+}
+
+extension Plan {
+    /// Whether only the components of a group's own store can serve the request.
+    fileprivate var concernsGroup: Bool {
+        switch self {
+        case .transfer, .transitions: true
+        case .local(let plan):
+            switch plan.view {
+            case .verify, .raftLog, .transitions, .metricsHistory: true
+            default: false
+            }
+        default: false
+        }
     }
 }

@@ -39,6 +39,8 @@ package enum PendingRequest {
     case hashing((Result<Redacted, Problem>) -> Void)
     /// A command that no client waits for.
     case background
+    /// One that gives something up, and must follow its shard to another group.
+    indirect case release(CoordinationCommand)
 
     /// The progress of an import. It is a class, so that the growing response is never copied.
     package final class ImportState {
@@ -71,15 +73,23 @@ package enum PendingRequest {
         case .read(let handle, _, _), .local(let handle, _), .message(let handle, _),
             .messages(let handle, _, _), .log(let handle, _), .inboxRead(let handle, _):
             (handle, false)
-        case .renewal, .largeBody, .continuation, .proposal, .hashing, .background: nil
+        case .renewal, .largeBody, .continuation, .proposal, .hashing, .background, .release: nil
         }
     }
 }
 
 /// The requests that wait for the replica, keyed by the token that the replica returns with each result.
 package struct RequestTable {
+    private static let ownerShift: UInt64 = 44
+    static let owners: ClosedRange<UInt64> = 1...(UInt64.max >> ownerShift - 1)
+
     private var byToken: [UInt64: PendingRequest] = [:]
-    private var lastToken: UInt64 = 0
+    private var lastToken: UInt64
+
+    /// The tables of a replica's stores have different owners, so that a token names its table.
+    init(owner: UInt64 = 0) { lastToken = owner << Self.ownerShift }
+
+    static func owner(of token: UInt64) -> UInt64 { token >> ownerShift }
 
     var isEmpty: Bool { byToken.isEmpty }
     var count: Int { byToken.count }

@@ -26,6 +26,9 @@ struct CacheBudgetPlanner {
         peerLimits[peer] = text.flatMap { Int($0) }.flatMap { $0 > 0 ? $0 : nil }
     }
 
+    /// Takes the peers' limits from the planner that has recorded them.
+    mutating func adoptLimits(of other: CacheBudgetPlanner) { peerLimits = other.peerLimits }
+
     /// Returns the cache budget to propose now, or nil if no proposal is needed.
     mutating func proposal(
         for state: Keyspace, peers: [NodeID], isMemoryFull: Bool, areDisksFull: Bool = false,

@@ -24,7 +24,7 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
     private let node: any ProcessView
     private let checkpointQueue: WorkQueue<CheckpointCommand>
     private let buffers: ResponseBuffers
-    private let submitter: CommandSubmitter
+    private let ownStore: StoreLimiter
     private let diskSpace: DiskSpaceMonitor
     /// Sends the peers the cluster's memory or disk shortage (first argument) and this node's own (second
     /// argument).
@@ -65,7 +65,7 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
         node = consumers.node
         checkpointQueue = consumers.checkpointQueue
         buffers = consumers.buffers
-        self.submitter = submitter
+        ownStore = StoreLimiter(core: core, submitter: submitter)
         self.diskSpace = diskSpace
         self.publish = publish
         // A container's limit includes the sockets' buffers.
@@ -156,7 +156,7 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
     private func updateAccount() {
         if usage.checkedIndex != core.keyspace.appliedIndex || account.usage.replicas == 0 {
             account.usage = ResourceUsage(
-                replicas: 1, state: stateBytes, history: core.keyspace.historyBytes,
+                replicas: 1, state: stateBytes, history: core.keyspace.historyBytesInGroup,
                 memory: core.keyspace.memoryUsage.total + MemoryBudget.replicaUse,
                 preallocation: 2 * configuration.logLimits.segmentBytes)
         }
@@ -182,7 +182,6 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
         diskSpace.check()
         usage.diskPressure = diskSpace.shortage
         let leader = core.raft.leader
-        let isLeader = leader == memberList.localID
         let shortage = usage.findClusterPressure(
             leader: leader, localID: memberList.localID, voters: core.raft.configuration.voters)
         if (shortage?.kind == .disk) != (usage.clusterPressure?.kind == .disk) {
@@ -199,8 +198,7 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
         core.node.allowWrites(bytes: bytes, reserve: usage.memoryReserve, at: now, wall: wall)
         core.sharedAllowance?.renew(bytes: bytes)
         logChanges(shortage)
-        if isLeader, now >= usage.nextCompaction, hasExcessHistory { compactHistory() }
-        if isLeader { proposeCacheBudget() }
+        enforceLimits(of: ownStore)
         publish(usage.clusterPressure, usage.memoryPressure ?? usage.diskPressure)
     }
 
@@ -240,7 +238,7 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
     private var clusterAllowance: Int {
         usage.clusterAllowance(
             state: account.namespaceUsage.state,
-            smallestLimit: core.keyspace.coordination.budget.memoryLimit)
+            smallestLimit: core.keyspace.cacheBudgetOfGroup.memoryLimit)
     }
 
     /// Called when a checkpoint has been written or has failed.
@@ -315,45 +313,10 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
         return state < frozen / 2 || usage.used >= usage.budget.critical && hasGrown
     }
 
-    private var hasExcessHistory: Bool {
-        let history: HistoryBudget = HistoryBudget(replica: account.usage, namespace: account.namespaceUsage)
-        let pressure: ResourcePressure? = usage.clusterPressure
-        if pressure?.kind == .disk, history.fillsDisk { return true }
-        if pressure?.kind == .memory || usage.used >= usage.budget.warning {
-            // The member that is low on memory may have a far smaller limit than this node.
-            let limit: Int = pressure.flatMap { $0.kind == .memory ? $0.threshold : nil } ?? .max
-            if history.fillsMemory(limit: min(limit, usage.budget.limit), namespaces: ledger.namespaceCount) {
-                return true
-            }
-        }
-        return history.exceeds(maxBytes: Int(clamping: core.keyspace.historyBounds.maximumBytes))
-    }
-
-    /// Compacts the older half of the revision history, to free memory before writes have to be rejected.
-    /// Each further call halves what is left.
-    private func compactHistory() {
-        guard let revision = core.keyspace.middleOfHistory else { return }
-        usage.nextCompaction = now + .seconds(1)
-        propose(.compact(revision))
-    }
-
-    private func proposeCacheBudget() {
-        if let trim = usage.planner.outcomeTrim(
-            for: core.keyspace, divisor: account.divisor, at: now)
-        {
-            propose(.act(trim))
-        }
-        let proposal = usage.planner.proposal(
-            for: core.keyspace, peers: memberList.peers.map(\.id),
-            isMemoryFull: usage.clusterPressure?.kind == .memory,
-            areDisksFull: account.condition.areDisksFull, divisor: account.divisor, at: now)
-        if let proposal { propose(.act(SetCacheBudget { $0.budget = proposal })) }
-    }
-
-    private func propose(_ operation: Store.Operation) {
-        submitter.submit(
-            operation, token: core.pending.insert(.background),
-            id: core.nextRequestID(), deadline: now + .seconds(1), on: nil)
+    /// On the leader, keeps the history and the caches of a store within their budgets.
+    func enforceLimits(of store: StoreLimiter) {
+        guard core.isLeader else { return }
+        store.enforce(usage, among: max(1, core.groupStore.shards.ownedCount))
     }
 
     /// The memory usage at the last check, by category.
@@ -364,7 +327,7 @@ package final class ResourceLimitEnforcer: EnvironmentAccess {
         counted[.responses] = buffers.memory.unsentBytes
         counted[.namespaces] = namespaceBytes()
         return MemoryBreakdown(
-            counted: counted, used: usage.used, caches: core.keyspace.coordination.budget,
+            counted: counted, used: usage.used, caches: core.keyspace.cacheBudgetOfGroup,
             entryCache: core.node.replica.limits.entryCacheBytes, inboxes: inboxes.capacity,
             responses: buffers.limit)
     }

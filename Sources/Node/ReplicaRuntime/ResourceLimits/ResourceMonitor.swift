@@ -59,8 +59,6 @@ package struct ResourceMonitor {
     var nextWarning = Instant.zero
     /// Whether the rejection of writes has been logged.
     var hasLoggedFull = false
-    /// The earliest time of the next compaction of the revision history.
-    var nextCompaction = Instant.zero
 
     init(budget: MemoryBudget) {
         self.budget = budget

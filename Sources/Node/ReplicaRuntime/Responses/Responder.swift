@@ -32,6 +32,8 @@ package final class Responder: EnvironmentAccess {
     private let shard: String?
     /// Set by ``ReplicaTurn``, which knows the components that keep state for requests.
     var onClosed: (RequestHandle) -> Void = { _ in }
+    /// Takes back a request that its shard's move has failed. Set for the shards of namespaces.
+    var onMoved: ((Request, RequestHandle) -> Void)?
 
     /// The components that record each response.
     struct Observers {
@@ -75,6 +77,7 @@ package final class Responder: EnvironmentAccess {
 
     package func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
         let status: Int = response.status
+        if onMoved != nil { request.routable = nil }
         request.conclude(
             isDenied: response.problem?.isAccessDenial == true,
             count: { metrics.recordResponse(request, status, at: now) },
@@ -91,11 +94,33 @@ package final class Responder: EnvironmentAccess {
     }
 
     package func send(_ handle: RequestHandle, _ response: consuming Response) {
-        if response.status >= 400 { addRequestID(to: &response, for: handle) }
+        if response.status >= 400 {
+            if response.status >= 503, followsShard(handle, &response) { return }
+            addRequestID(to: &response, for: handle)
+        }
         if response.body.count > ChunkedBody.threshold { return sendInParts(handle, response) }
         recordResponse(on: handle, response)
         addHeaders(to: &response, for: handle)
         transport.respond(to: handle, response)
+    }
+
+    /// Returns true if the request goes to its shard's new group, instead of getting this error. The error of
+    /// a relayed request gets a mark, so that the relaying node does the same.
+    private func followsShard(_ handle: RequestHandle, _ error: inout Response) -> Bool {
+        guard let onMoved, !core.acceptsWrites, let record = inFlight[handle], let request = record.routable,
+            error.status == 503 || error.status == 504 && request.field("idempotency-key") != nil,
+            transport.isWaiting(handle)
+        else { return false }
+        guard transport.origin(of: handle) == nil else {
+            error.addField(RelayMessage.movedHeader, "1")
+            return false
+        }
+        record.routable = nil
+        record.conclude(isDenied: false, count: {}, audit: {})
+        inFlight.remove(handle)
+        tracer.requestClosed(handle)
+        onMoved(request, handle)
+        return true
     }
 
     /// Gives the error of a write an ID, even if it was rejected early. A relaying node adds its own.
@@ -230,5 +255,12 @@ extension HTTPAPI {
             [.raft, .membership, .link, .clock, .event, .broadcast, .lease]
             + LockKind.allCases.map { .lock($0) } + [.task, .job, .group]
         self.init(settings: settings)
+    }
+}
+
+extension Problem {
+    /// The error for a request that has reached a group which no longer serves its shard.
+    package static var shardMoved: Problem {
+        Problem(.namespaceUnavailable, "the shard is moving to other replicas: try again")
     }
 }

@@ -47,6 +47,14 @@ package final class DrainCoordinator: EnvironmentAccess {
         if canTransferLeadership { core.step(.transferLeadership(to: nil)) }
     }
 
+    /// Ends the requests of a carried shard, which has no leadership to pass on.
+    func beginForShard(at start: Instant) {
+        guard began == nil else { return }
+        began = start
+        environment.runState = .draining
+        handlers.endLongRequests()
+    }
+
     private var canTransferLeadership: Bool { core.isLeader && memberList.members.count > 1 }
 
     func advance() {
@@ -89,7 +97,7 @@ package final class DrainCoordinator: EnvironmentAccess {
             case .proposal(let completion), .inboxWrite(_, let completion):
                 completion(.failure(Problem(.outcomeUnknown)))
             case .hashing(let completion): completion(.failure(Problem(.shuttingDown)))
-            case .renewal, .largeBody, .background: break
+            case .renewal, .largeBody, .background, .release: break
             }
         }
     }

@@ -42,8 +42,12 @@ import Store
     /// The wall-clock time to use for log entries.
     var logTime: WallTime
     @usableFromInline package var memberList: MemberList {
-        didSet { onMemberListChange() }
+        didSet {
+            memberListVersion += 1
+            onMemberListChange()
+        }
     }
+    private var memberListVersion: Int = 0
     var onMemberListChange: () -> Void = {}
     let policy: ReplicaPolicy
     /// The number of replicas in the process, which share its memory.
@@ -60,6 +64,8 @@ import Store
     package var isJoining: Bool = false
     /// Whether a promoted replica has yet to write the checkpoint that it has started without.
     var lacksCheckpoint: Bool = false
+    /// Whether the store has moved to another group, or was replaced, while its replica goes on.
+    var hasShardLeft: Bool = false
 
     package init(
         configuration: NodeConfiguration, memberList: MemberList, policy: ReplicaPolicy,
@@ -80,6 +86,37 @@ import Store
         logTime = wall
     }
 
+    /// Creates the environment of a shard that the replica with `group` carries.
+    init(shard name: String, in group: NodeEnvironment) {
+        var configuration: NodeConfiguration = group.configuration
+        configuration.namespace = name
+        self.configuration = configuration
+        memoryBudget = group.memoryBudget
+        account = group.account
+        policy = group.policy
+        memberList = group.memberList
+        memberListVersion = group.memberListVersion
+        report = group.report
+        startedAt = group.now
+        now = group.now
+        wall = group.wall
+        logTime = group.logTime
+    }
+
+    /// Adopts the time and the members of a shard's group. Returns whether the members have changed.
+    func follow(_ group: NodeEnvironment) -> Bool {
+        now = group.now
+        wall = group.wall
+        logTime = group.logTime
+        replicaCount = group.replicaCount
+        guard memberListVersion != group.memberListVersion else { return false }
+        memberList = group.memberList
+        memberListVersion = group.memberListVersion
+        return true
+    }
+
+    /// Whether requests that wait or stream must end, and continue elsewhere.
+    var endsLongRequests: Bool { isDraining || hasShardLeft }
     package var needsRestart: Bool { restart != nil }
     package var isSuperseded: Bool { if case .superseded = restart { true } else { false } }
     package var isStopping: Bool { runState != .running }

@@ -13,7 +13,7 @@ package final class CallScheduler {
     private static let nanosecondsPerScannedKey: Int = 50
 
     package let node: NodeScheduler
-    package let writes: WriteWindow = WriteWindow()
+    package let writes: WriteWindow
     /// Prepares the replica for a step that runs outside its turn.
     package var onResume: () -> Void = {}
     package var isClosed: Bool = false
@@ -23,7 +23,9 @@ package final class CallScheduler {
     private let namespace: String
     private var latest: Flow?
 
-    package init(namespace: String, node: NodeScheduler) {
+    /// The shards of one group share its write window, which `sibling` has.
+    package init(namespace: String, node: NodeScheduler, sibling: CallScheduler? = nil) {
+        writes = sibling?.writes ?? WriteWindow()
         self.namespace = namespace
         self.node = node
     }

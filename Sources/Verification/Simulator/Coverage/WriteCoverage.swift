@@ -117,6 +117,7 @@ final class WriteCoverage: SimulationEventListener {
             case .notLeader: coverage.hit(.writeRefusedNotLeader)
             case .overloaded: coverage.hit(.writeRefusedOverloaded)
             case .storageFull: coverage.hit(.writeRefusedStorage)
+            case .moved: break
             case .unknown:
                 coverage.hit(.writeUnknown)
                 recordUnknown(request)

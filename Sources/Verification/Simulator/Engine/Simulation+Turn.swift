@@ -145,7 +145,7 @@ extension Simulation {
         case .readRejected(let token, let rejection): respond(call: token, .refused("\(rejection)"), node)
         case .transition(let transition):
             if transition.to == .leader { statistics.elections += 1 }
-        case .changed, .stepped, .announced, .messageEnded, .deliver, .traced, .transferEnded: break
+        case .changed, .stepped, .announced, .messageEnded, .deliver, .traced, .transferEnded, .inShard: break
         // These effects are handled inside `RaftNode`.
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break
         }

@@ -58,6 +58,7 @@ enum TraceText {
         switch effect {
         case .applied(let token, _, let outcome): "#\(token) \(text(outcome))"
         case .rejected(let token, _, let rejection): "#\(token) rejected: \(rejection)"
+        case .inShard(let shard, let effect): "shard \(shard): \(text(effect))"
         case .readable(let token): "#\(token) read can be served"
         case .readRejected(let token, let rejection): "#\(token) read rejected: \(rejection)"
         case .transition(let transition):

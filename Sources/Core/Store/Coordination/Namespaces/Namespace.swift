@@ -195,7 +195,8 @@ extension RowKey {
 extension Keyspace {
     /// Returns the entry of a namespace without shards, of a shard, or of a carrier.
     package func namespace(_ name: String) -> Namespace? {
-        shard(named: name) ?? Namespace.carrierID(in: name).flatMap(carrier).flatMap { $0.name == name ? $0 : nil }
+        shard(named: name)
+            ?? Namespace.carrierID(in: name).flatMap(carrier).flatMap { $0.name == name ? $0 : nil }
     }
 
     func shard(named name: String) -> Namespace? {

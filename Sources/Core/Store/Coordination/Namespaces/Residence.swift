@@ -27,7 +27,9 @@ extension Namespace {
     /// Whether the entry is a group that carries shards.
     package var isCarrier: Bool { Self.carrierID(in: name) != nil }
 
-    package static func carrierName(_ group: GroupID, of namespace: String) -> String { "\(namespace)@\(group)" }
+    package static func carrierName(_ group: GroupID, of namespace: String) -> String {
+        "\(namespace)@\(group)"
+    }
 
     static func carrierID(in name: String) -> GroupID? {
         guard let sign = name.utf8.lastIndex(of: UInt8(ascii: "@")) else { return nil }
@@ -67,9 +69,13 @@ extension Keyspace {
     /// The groups that carry shards, in the order of their IDs.
     package var carriers: [Namespace] { coordination.resources(.carrier, after: nil, limit: .max) }
 
-    package func carrier(_ group: GroupID) -> Namespace? { coordination.value(RowKey(.carrier, group.rawValue)) }
+    package func carrier(_ group: GroupID) -> Namespace? {
+        coordination.value(RowKey(.carrier, group.rawValue))
+    }
 
-    package func carriers(of namespace: String) -> [Namespace] { carriers.filter { $0.baseName == namespace } }
+    package func carriers(of namespace: String) -> [Namespace] {
+        carriers.filter { $0.baseName == namespace }
+    }
 
     /// Returns one entry for each Raft group: the stores that have a group of their own, then the carriers.
     package func groups() -> [Namespace] {

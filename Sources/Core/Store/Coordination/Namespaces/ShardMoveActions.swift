@@ -64,7 +64,8 @@ package struct EndShardMove: NamespaceAction, Equatable {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
-        guard var entry = state.shard(named: name), entry.shardID == shard, entry.residence.lastEpoch == epoch,
+        guard var entry = state.shard(named: name), entry.shardID == shard,
+            entry.residence.lastEpoch == epoch,
             let destination = entry.residence.destination
         else { return NamespaceChange() }
         if hasArrived {

@@ -21,6 +21,8 @@ struct RoutedRequest: Sendable {
     /// What the router needs to route a client's request again.
     struct Route: Sendable {
         let name: String
+        /// Nil for the group's own store.
+        let shard: ShardID?
         let scope: RouteScope
         let isRelayed: Bool
         /// The version of the permissions that the replica must have.
@@ -42,6 +44,7 @@ struct ReplicaSettings: Equatable, Sendable {
     /// The replica gets one part in this many of the node's budgets.
     let divisor: Int
     let backupDescription: StoreDescription?
+    let shards: ShardCatalogue
 }
 
 /// A replica whose workers have ended.
@@ -62,6 +65,8 @@ enum LoopCommand: Sendable {
     case close(ReplicaID)
     /// Gets a ``LoopReport/result(_:_:)`` with the same number.
     case run(ReplicaID, number: UInt64, @Sendable (NamespaceReplica) -> any Sendable)
+    /// Gets a ``LoopReport/result(_:_:)`` with the outcome, if there is one.
+    case submit(ReplicaID, number: UInt64, CoordinationCommand, to: ShardID)
     case peer(PeerReport, ReplicaID)
     case peerClosed(ConnectionID)
     /// An injected fault.

@@ -92,6 +92,8 @@ final class ReplicaLoop {
                 requests: requests, report: log)
             replica.backups.description = settings.backupDescription
             replica.setPreferredLeader(settings.preferredLeader)
+            connect(replica.outlet, of: id.group)
+            replica.update(settings.namespace, shards: settings.shards)
             let entry: Entry = Entry(replica, id: id, statistics: statistics)
             entries.append(entry)
             starting.append(entry)
@@ -179,13 +181,16 @@ final class ReplicaLoop {
             replica(id)?.backups.description = settings.backupDescription
             replica(id)?.account.divisor = settings.divisor
             replica(id)?.setPreferredLeader(settings.preferredLeader)
-            replica(id)?.update(settings.namespace)
+            replica(id)?.update(settings.namespace, shards: settings.shards)
         case .drain(let id, let awaitsDownloads):
             guard let replica = replica(id) else { return }
             detachHolds(of: replica)
             replica.drain(awaitingDownloads: awaitsDownloads && replica.environment.failure == nil)
         case .close(let id): close(id)
         case .run(let id, let number, let body): report(.result(number, replica(id).map(body)))
+        case .submit(let id, let number, let command, let address):
+            guard let replica = replica(id) else { return report(.result(number, nil)) }
+            replica.submit(command, to: address) { [unowned self] in report(.result(number, $0)) }
         case .peer(let report, let id): replica(id)?.receive(report)
         case .peerClosed(let connection): for entry in entries { entry.replica.peerClosed(connection) }
         case .pause(let duration): CurrentThread.sleep(for: duration)
@@ -203,7 +208,7 @@ final class ReplicaLoop {
         case .recordActivity(let group): replica(of: group)?.recordActivity()
         case .snapshot(let snapshot): receive(snapshot)
         case .reply(let reply, let id): replica(id)?.receive(reply)
-        case .wakeAll: for entry in entries { entry.replica.wake() }
+        case .wakeAll: for entry in entries { entry.replica.wakeAll() }
         case .drainAll:
             isNodeStopping = true
             for entry in entries { entry.replica.drain() }
@@ -217,7 +222,7 @@ final class ReplicaLoop {
         if let route = routed.route, !routed.request.isMetricsScrape {
             replica.recordActivity()
             let status: ReplicaSummary = replica.status
-            guard route.scope == .replica || status.servesRequests,
+            guard route.scope == .replica || status.servesRequests && status.shards.serves(route.shard),
                 status.isReady(accessVersion: route.accessVersion)
             else {
                 reportStatus(at: index)
@@ -225,7 +230,7 @@ final class ReplicaLoop {
             }
         }
         if let client { transport?.begin(client) }
-        replica.route(routed.request, on: routed.handle)
+        replica.route(routed.request, to: routed.route?.shard, on: routed.handle)
     }
 
     private func receive(_ new: RootSnapshot) {
@@ -306,13 +311,28 @@ final class ReplicaLoop {
 
     /// A node that stops ends the holds of its own clients instead.
     private func detachHolds(of replica: NamespaceReplica) {
-        guard !isNodeStopping else { return }
-        for (hold, request, handle) in replica.detachHolds() {
-            // The output so far must reach the connection's owner before that of the main loop.
-            transport?.release(handle)
-            transport?.flush()
-            report(.holdDetached(hold, request, replica.namespace, handle))
+        if !isNodeStopping { replica.detachHolds() }
+    }
+
+    private func connect(_ outlet: ShardOutlet, of group: GroupID) {
+        outlet.relayHold = { [unowned self] hold, request, handle, entry in
+            release(handle)
+            report(.holdDetached(hold, request, entry, handle))
         }
+        outlet.returnRequest = { [unowned self] request, handle, entry in
+            release(handle)
+            let route: RoutedRequest.Route = RoutedRequest.Route(
+                name: entry.name, shard: entry.address, scope: .namespace, isRelayed: false,
+                accessVersion: nil,
+                deadline: nil)
+            report(.returned(RoutedRequest(request: request, handle: handle, group: group, route: route)))
+        }
+    }
+
+    /// The output so far must reach the connection's owner before that of the main loop.
+    private func release(_ handle: RequestHandle) {
+        transport?.release(handle)
+        transport?.flush()
     }
 
     // MARK: Reports

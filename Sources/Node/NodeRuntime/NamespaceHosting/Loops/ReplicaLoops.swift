@@ -13,10 +13,11 @@ import Transport
 final class OpenReplica {
     let id: ReplicaID
     let directory: ReplicaDirectory
-    let name: String
     let loop: LoopHandle
     let transport: GroupTransport
     fileprivate(set) var status: ReplicaSummary = .starting
+    /// The numbers of the commands whose outcomes a closing replica may never report.
+    fileprivate var submissions: Set<UInt64> = []
     fileprivate let assignment: LoopAssignment.Candidate
     fileprivate let published: Published<ReplicaStatistics>
     var settings: ReplicaSettings {
@@ -31,13 +32,13 @@ final class OpenReplica {
         self.directory = directory
         self.settings = settings
         self.loop = loop
-        name = settings.namespace.name
         assignment = LoopAssignment.Candidate(settings, in: directory)
         published = Published(ReplicaStatistics(group: id.group))
         transport = GroupTransport(group: id.group, client: peers)
         transport.onReport = { loop.send(.peer($0, id)) }
     }
 
+    var name: String { namespace.name }
     var namespace: Namespace { settings.namespace }
     var statistics: ReplicaStatistics { published.value }
 }
@@ -114,6 +115,20 @@ final class ReplicaLoops: EnvironmentAccess {
         replica.loop.send(.run(replica.id, number: lastSerial) { body($0) })
     }
 
+    /// Proposes a command to one of a replica's shards, or to its group as a carrier.
+    func submit(
+        _ command: CoordinationCommand, to address: ShardID, in replica: OpenReplica,
+        completion: @escaping (Outcome?) -> Void
+    ) {
+        lastSerial += 1
+        completions[lastSerial] = { [number = lastSerial] in
+            replica.submissions.remove(number)
+            completion($0 as? Outcome)
+        }
+        replica.submissions.insert(lastSerial)
+        replica.loop.send(.submit(replica.id, number: lastSerial, command, to: address))
+    }
+
     func pause(for duration: Instant.TimeAmount) {
         for loop in started { loop.send(.pause(duration)) }
         flush()
@@ -146,6 +161,7 @@ final class ReplicaLoops: EnvironmentAccess {
         all.removeAll { $0 === replica }
         closing.append(replica)
         replica.loop.send(.close(replica.id))
+        for number in replica.submissions.sorted() { completions.removeValue(forKey: number)?(nil) }
     }
 
     /// Forgets and returns a replica whose workers have ended.

@@ -36,6 +36,10 @@ final class RelayCall {
 
     private unowned let client: RelayClient
     private let name: String
+    private let shard: ShardID
+    private let handle: RequestHandle
+    /// The last group that has said that it does not serve the shard.
+    private var refusedBy: GroupID?
     let owner: FlowKey
     private var content: RelayMessage.Content
     private var handler: ((Event) -> Void)?
@@ -67,13 +71,15 @@ final class RelayCall {
     ) {
         let api = client.responder.api
         (self.client, name, startedAt) = (client, namespace.name, client.now)
+        shard = namespace.shardID
+        self.handle = handle
         owner = client.owner(of: handle, in: namespace.name)
         var info: ConnectionInfo = client.transport.connectionInfo(of: handle)
         if client.root.level < .datedCertificates { info.certificate?.issuedAt = nil }
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
             hold: hold)
-        if let id { content.write = RelayMessage.Write(id: id, stamp: client.stamp(for: namespace.group)) }
+        if let id { content.write = RelayMessage.Write(id: id, stamp: client.stamp(for: shard)) }
         preference =
             request.hasPathPrefix("/snapshots") ? .stable : request.method.isSafe ? .nearest : .leader
         let timeout = api.timeout(of: request)
@@ -143,8 +149,8 @@ final class RelayCall {
     private func beginRound() {
         let current: Namespace? = client.host.catalogue[name]
         guard
-            let namespace = current?.group == content.group
-                ? current : client.host.pendingSeed(of: content.group)
+            let namespace = current?.shardID == shard
+                ? current.map(location) : client.host.pendingSeed(of: shard)
         else {
             let problem: Problem =
                 current == nil
@@ -153,9 +159,39 @@ final class RelayCall {
             return finish(
                 .failed(isUncertain ? Problem(.outcomeUnknown, problem.detail) : problem))
         }
+        content.group = namespace.group
+        content.shard = namespace.address
         untried = client.selector.candidates(of: namespace, preferring: preference).reversed()
         failures = []
         tryNext()
+    }
+
+    /// During a move, the shard is in whichever of the two groups has not refused it last.
+    private func location(of entry: Namespace) -> Namespace {
+        guard let refusedBy else { return client.host.location(of: entry) }
+        return refusedBy == entry.group ? client.host.destination(of: entry) ?? entry : entry
+    }
+
+    /// Handles the response of a group that does not serve the shard.
+    private func followShard(mayHaveExecuted: Bool) {
+        let isFirst: Bool = exchange(&refusedBy, with: content.group) == nil
+        if mayHaveExecuted {
+            isUncertain = true
+            content.write?.stamp.copy = 1
+        } else if !isUncertain, content.write != nil,
+            let id = client.requestID(for: content.request, on: handle)
+        {
+            // The old group may have queued the request for a lock, and has abandoned it under its ID.
+            content.write = RelayMessage.Write(id: id, stamp: client.stamp(for: shard))
+        }
+        let api: HTTPAPI = client.responder.api
+        let patience: Instant.TimeAmount =
+            api.longestWait(of: content.request) + api.timeout(of: content.request)
+        retryUntil = startedAt + (patience - .milliseconds(200))
+        rejection = nil
+        untried = []
+        failures = ["it is moving to other replicas"]
+        if isFirst { beginRound() } else { tryNext() }
     }
 
     private func tryNext() {
@@ -215,7 +251,7 @@ final class RelayCall {
         guard let write = content.write, write.stamp.copy > 0, client.now - sentAt < Self.quickRejection,
             content.request.field("idempotency-key") != nil
         else { return false }
-        content.write?.stamp = client.stamp(for: content.group)
+        content.write?.stamp = client.stamp(for: shard)
         return true
     }
 
@@ -240,6 +276,9 @@ final class RelayCall {
             var response = Response(status: status, fieldLines: lines)
             guard let mark = response.fieldText(RelayMessage.servedHeader.description) else {
                 return receiveUnserved(response, body: report.body)
+            }
+            if response.fieldText(RelayMessage.movedHeader.description) != nil {
+                return followShard(mayHaveExecuted: status != 503)
             }
             monitor.recordHead(isTerminated: isMonitored && mark == RelayMessage.terminatedValue.description)
             response.removeField(RelayMessage.servedHeader)

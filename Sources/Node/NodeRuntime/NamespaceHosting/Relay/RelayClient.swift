@@ -110,8 +110,8 @@ final class RelayClient: EnvironmentAccess {
         return root.core.nextRequestID().sent(by: responder.inFlight.caller(on: handle))
     }
 
-    func stamp(for group: GroupID) -> WriteStamp {
-        sessions.stamp(for: group) { Set(host.catalogue.values.map(\.group)) }
+    func stamp(for shard: ShardID) -> WriteStamp {
+        sessions.stamp(for: shard) { Set(host.shardNames.keys) }
     }
 
     /// Whether nodes report on the calls that have a connection of their own.

@@ -98,7 +98,7 @@ final class RelayedHold: RelayedWork {
 
     func checkTimeouts() {
         // No replica of the old group will renew the lease, and the new one may have given it away.
-        if let current = service.client.host.catalogue[namespace.name], current.group != namespace.group {
+        if let current = service.client.host.catalogue[namespace.name], current.shardID != namespace.shardID {
             let detail: String =
                 "the namespace was restored or replaced, so lease '\(hold.lease)' is not held"
             return end(Problem(.leaseNotFound, detail))

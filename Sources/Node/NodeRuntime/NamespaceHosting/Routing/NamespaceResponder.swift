@@ -51,6 +51,13 @@ struct NamespaceResponder {
         if admits(pending) { send(problem, to: pending) }
     }
 
+    /// Only another node gets this response, so it needs no admission.
+    func rejectAsMoved(_ pending: NamespaceRequest) {
+        var response: Response = api.problem(.shardMoved, context: root.core.responseContext())
+        response.addField(RelayMessage.movedHeader, "1")
+        transport.respond(to: pending.handle, response)
+    }
+
     /// Returns whether the request's connection and host are acceptable, and rejects it if not.
     private func admits(_ pending: NamespaceRequest) -> Bool {
         if let rejection = gate.rejection(

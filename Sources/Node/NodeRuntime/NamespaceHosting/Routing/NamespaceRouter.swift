@@ -23,7 +23,7 @@ final class NamespaceRouter: EnvironmentAccess {
     private let transport: HTTPTransport
     private let host: NamespaceHost
     private let relay: RelayService
-    private let responder: NamespaceResponder
+    let responder: NamespaceResponder
     private var parked: ParkedRequests = ParkedRequests()
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
@@ -101,20 +101,26 @@ final class NamespaceRouter: EnvironmentAccess {
         guard root.freshness.isUsable || pending.scope == .replica else {
             return expire(pending, "is not served until \(configuration.name) has caught up after its start")
         }
-        guard let namespace = host.catalogue[pending.name] ?? firstShard(of: pending) else {
+        guard let entry = host.catalogue[pending.name] ?? firstShard(of: pending) else {
             return serveUnknown(pending)
         }
-        if namespace.sharding.count > 1, !pending.hasShard {
-            return chooseShard(for: pending, namespace.sharding)
-        }
+        if entry.sharding.count > 1, !pending.hasShard { return chooseShard(for: pending, entry.sharding) }
+        let namespace: Namespace = host.location(of: entry, relayedTo: pending.relayedTo)
+        let isHere: Bool = pending.relayedTo ?? namespace.group == namespace.group
         let replica = host.loops[namespace.group]
         if let replica, pending.scope == .replica || canServe(pending.request, replica),
-            !prefersPeer(pending, over: replica),
-            pending.relayedTo ?? namespace.group == namespace.group
+            !prefersPeer(pending, over: replica), isHere
         {
-            return serve(pending, by: replica)
+            if pending.scope == .replica || replica.status.shards.serves(namespace.address) {
+                return serve(pending, in: namespace.address, by: replica)
+            }
+            if pending.relayedTo == nil || !replica.status.shards.hasSealed(namespace) {
+                return expire(pending, "is moving to other replicas")
+            }
+            return rejectAsMoved(pending)
         }
         guard pending.relayedTo == nil else {
+            guard isHere else { return rejectAsMoved(pending) }
             return reject(
                 pending,
                 Problem(.namespaceUnavailable, "the replica on \(configuration.name) has stopped serving"))
@@ -136,7 +142,7 @@ final class NamespaceRouter: EnvironmentAccess {
             && status.isReady(accessVersion: root.accessVersion)
     }
 
-    private func serve(_ pending: NamespaceRequest, by replica: OpenReplica) -> Progress {
+    private func serve(_ pending: NamespaceRequest, in shard: ShardID?, by replica: OpenReplica) -> Progress {
         // The replica authorizes requests with its copy of the permissions, so a token that is known to be
         // revoked must not reach it first.
         let version = pending.scope == .replica ? nil : pending.accessVersion ?? root.accessVersion
@@ -155,7 +161,7 @@ final class NamespaceRouter: EnvironmentAccess {
         guard replica.loop.hasRoom(forPeer: false, bytes: pending.request.body.count) else {
             return expire(pending, "has too many large requests waiting for its event loop")
         }
-        pass(pending.request, to: replica, on: pending.handle, pending.route)
+        pass(pending.request, to: replica, on: pending.handle, pending.route(to: shard))
         return .finished
     }
 
@@ -292,6 +298,12 @@ final class NamespaceRouter: EnvironmentAccess {
         pending.deadline = deadline
         guard deadline <= now else { return .mustWait }
         return reject(pending, Problem(.namespaceUnavailable, "the namespace '\(pending.name)' \(reason())"))
+    }
+
+    /// Tells the relaying node to try the shard's other group.
+    private func rejectAsMoved(_ pending: NamespaceRequest) -> Progress {
+        responder.rejectAsMoved(pending)
+        return .finished
     }
 
     private func reject(_ pending: NamespaceRequest, _ problem: Problem) -> Progress {

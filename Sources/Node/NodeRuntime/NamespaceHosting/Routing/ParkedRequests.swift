@@ -33,9 +33,9 @@ final class NamespaceRequest {
         deadline = route.deadline
     }
 
-    var route: RoutedRequest.Route {
+    func route(to shard: ShardID?) -> RoutedRequest.Route {
         RoutedRequest.Route(
-            name: name, scope: scope, isRelayed: relayedTo != nil, accessVersion: accessVersion,
+            name: name, shard: shard, scope: scope, isRelayed: relayedTo != nil, accessVersion: accessVersion,
             deadline: deadline)
     }
 }

@@ -106,8 +106,7 @@ final class PeerRequestRouter: EnvironmentAccess {
             clients.nodeProblem == nil,
             RouteScope(content.request.method, content.request.path[...]) == .namespace
         else {
-            let failure = host.catalogue.values.first { $0.group == content.group }.flatMap(
-                clients.failure(of:))
+            let failure = host.groups[content.group].flatMap(clients.failure(of:))
             let detail = failure.map { "its replica does not work: \($0)" } ?? clients.nodeProblem?.detail
             return responder.rejectPeer(
                 handle, .namespaceUnavailable, detail ?? "it has no replica")
@@ -122,8 +121,11 @@ final class PeerRequestRouter: EnvironmentAccess {
                 handle, .namespaceUnavailable, "it has not caught up after its start")
         }
         transport.setOrigin(origin)
-        let pending = NamespaceRequest(
-            content.request, on: handle, name: replica.name, scope: .namespace)
+        let name: String? = content.shard.map { host.shardNames[$0] } ?? replica.name
+        let pending = NamespaceRequest(content.request, on: handle, name: name ?? "", scope: .namespace)
+        guard name != nil, content.shard != nil || !replica.namespace.isCarrier else {
+            return clients.responder.rejectAsMoved(pending)
+        }
         (pending.relayedTo, pending.hasShard) = (content.group, true)
         pending.request.reservation = request.reservation
         pending.accessVersion = max(content.accessVersion, root.accessVersion)

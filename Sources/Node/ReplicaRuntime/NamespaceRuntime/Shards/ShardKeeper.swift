@@ -1,0 +1,190 @@
+import Consensus
+import NodeSettings
+import Primitives
+import Replication
+package import Store
+
+/// What the catalogue says about the shards that a group has, or may have.
+package struct ShardCatalogue: Equatable, Sendable {
+    /// For a carrier all shards of its namespace, and for any other group its one entry.
+    let entries: [Namespace]
+    /// A lower ID that no entry has belongs to a shard that no longer exists.
+    private let lastID: ShardID
+
+    package init(of group: Namespace, in root: Keyspace) {
+        entries = group.isCarrier ? root.shards(of: group.baseName) : [group]
+        lastID = group.isCarrier ? root.lastGroupID : .zero
+    }
+
+    init() {
+        entries = []
+        lastID = .zero
+    }
+
+    /// Returns the entries that a carrier's shards have, or will have when they have arrived.
+    func shards(of carrier: Namespace) -> [Namespace] {
+        entries.compactMap { entry in
+            if entry.residence.destination == carrier.group { return entry.arrived(in: carrier) }
+            return entry.isCarried && entry.group == carrier.group ? entry : nil
+        }
+    }
+
+    /// Whether this proves that a group no longer needs a shard. An outdated catalogue proves nothing.
+    func isObsolete(_ record: ShardRecord, in group: GroupID) -> Bool {
+        guard let entry = entries.first(where: { $0.shardID == record.id }) else {
+            return record.id <= lastID
+        }
+        let residence: Residence = entry.residence
+        return residence.lastEpoch >= record.epoch
+            && !(entry.group == group && residence.epoch == record.epoch)
+            && !(residence.destination == group && residence.lastEpoch == record.epoch)
+    }
+}
+
+/// On a group's leader, brings its shards in line with the catalogue: it creates, sends and drops them, and
+/// reports how their moves have ended.
+final class ShardKeeper: EnvironmentAccess {
+    private static let retryInterval: Instant.TimeAmount = .seconds(1)
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let submitter: CommandSubmitter
+    private let root: RootLink
+    private var group: Namespace
+    private var catalogue: ShardCatalogue = ShardCatalogue()
+    private var senders: [ShardSender] = []
+    private var reviewed: (changes: UInt64, ledTerm: Term?)?
+    private var nextReview: Instant = .never
+    /// What was proposed or reported since the last retry.
+    private var requested: Set<[UInt64]> = []
+
+    init(core: ReplicaCore, submitter: CommandSubmitter, root: RootLink, group: Namespace) {
+        environment = core.environment
+        self.core = core
+        self.submitter = submitter
+        self.root = root
+        self.group = group
+    }
+
+    func update(_ catalogue: ShardCatalogue, of group: Namespace) {
+        self.catalogue = catalogue
+        self.group = group
+        reviewed = nil
+    }
+
+    var isBusy: Bool { !senders.isEmpty || nextReview != .never }
+    var deadline: Instant { senders.reduce(nextReview) { min($0, $1.deadline) } }
+
+    /// Whether the group has all shards that begin in it, each with its size limit.
+    var hasFoundingShards: Bool {
+        foundingShards.allSatisfy { entry in
+            let shards: CarriedShards = core.groupStore.shards
+            return shards.slot(of: entry.shardID).map {
+                entry.maxBytes == 0 || shards.all[$0].keyspace.sizeLimit.isSet
+            } ?? false
+        }
+    }
+
+    private var foundingShards: [Namespace] {
+        group.isReady ? [] : catalogue.entries.filter { $0.isCarried && $0.group == group.group }
+    }
+
+    /// Takes a reply if it is to a step of a move, and returns whether it is.
+    func receive(_ reply: RootReply) -> Bool {
+        guard case .delivered(let id, let result) = reply else { return false }
+        for sender in senders where sender.receive(result, for: id) { break }
+        return true
+    }
+
+    func advance() {
+        guard group.isCarrier || !senders.isEmpty || group.residence.destination != nil else {
+            return nextReview = .never
+        }
+        let leads: Bool =
+            core.isReady && core.groupStore.agreedLevel >= .sharedGroups
+            && core.groupStore.memberList.version > 0 && !environment.isStopping
+        let state: (changes: UInt64, ledTerm: Term?) = (
+            core.node.replica.shardChanges, leads ? core.raft.term : nil
+        )
+        if nextReview <= now || reviewed.map({ $0 != state }) ?? true {
+            reviewed = state
+            review(leading: state.ledTerm)
+        }
+        for sender in senders { sender.advance() }
+    }
+
+    private func review(leading term: Term?) {
+        let retryAt: Instant =
+            nextReview <= now || nextReview == .never ? now + Self.retryInterval : nextReview
+        if retryAt != nextReview { requested = [] }
+        nextReview = .never
+        let leaving: [Namespace] = term == nil ? [] : catalogue.entries.filter(isLeaving)
+        for sender in senders where sender.term != term || !leaving.contains(where: sender.entry.hasSameMove)
+        {
+            sender.stop()
+            senders.removeAll { $0 === sender }
+        }
+        guard term != nil else { return }
+        for entry in leaving where !senders.contains(where: { $0.entry.hasSameMove(as: entry) }) {
+            guard let destination = entry.residence.destination else { continue }
+            senders.append(ShardSender(entry, to: destination, core: core, submitter: submitter, root: root))
+        }
+        let changes: [ChangeShard] = pendingChanges
+        let reports: [EndShardMove] = catalogue.entries.compactMap(endOfMove)
+        for change in changes where requested.insert([change.shard.rawValue, change.epoch]).inserted {
+            submitter.submit(.act(AnyAction(change)), to: .carrier, deadline: retryAt) { _ in }
+        }
+        for report in reports where requested.insert([report.shard.rawValue, report.epoch, 0]).inserted {
+            root.send(.submit(AnyAction(report)))
+        }
+        if !changes.isEmpty || !reports.isEmpty { nextReview = retryAt }
+    }
+
+    /// The record of a shard that the catalogue lists in this group; nil if the group lacks it so far.
+    private func record(of entry: Namespace) -> ShardRecord? {
+        let shards: CarriedShards = core.groupStore.shards
+        guard entry.isCarried else { return shards.own ?? ShardRecord() }
+        return shards.record(of: entry.shardID).flatMap { $0.epoch == entry.residence.epoch ? $0 : nil }
+    }
+
+    private func isLeaving(_ entry: Namespace) -> Bool {
+        guard entry.group == group.group, entry.residence.destination != nil, let record = record(of: entry)
+        else { return false }
+        return record.phase == .sealed
+            || record.phase == .active && record.lastMove < entry.residence.lastEpoch
+    }
+
+    private func endOfMove(of entry: Namespace) -> EndShardMove? {
+        guard let destination = entry.residence.destination else { return nil }
+        if destination == group.group, let record = core.groupStore.shards.record(of: entry.shardID),
+            record.epoch == entry.residence.lastEpoch, record.phase.isOwned
+        {
+            return EndShardMove(of: entry, hasArrived: true)
+        }
+        guard entry.group == group.group, let record = record(of: entry), record.phase.isOwned,
+            record.lastMove == entry.residence.lastEpoch
+        else { return nil }
+        return EndShardMove(of: entry, hasArrived: false)
+    }
+
+    private var pendingChanges: [ChangeShard] {
+        guard group.isCarrier else { return [] }
+        let shards: CarriedShards = core.groupStore.shards
+        let creations: [ChangeShard] = foundingShards.filter { shards.slot(of: $0.shardID) == nil }.map {
+            entry in
+            var change: ChangeShard = ChangeShard(.create, of: entry.shardID, epoch: 0)
+            change.position = UInt64(Namespace.split(entry.name).shard ?? 0)
+            return change
+        }
+        let obsolete: [ShardRecord] = shards.all.map(\.record).filter {
+            $0.phase != .gone && catalogue.isObsolete($0, in: group.group)
+        }
+        return creations + obsolete.map { ChangeShard(.drop, of: $0.id, epoch: $0.epoch) }
+    }
+}
+
+extension Namespace {
+    fileprivate func hasSameMove(as other: Namespace) -> Bool {
+        shardID == other.shardID && residence.lastEpoch == other.residence.lastEpoch
+    }
+}
