@@ -34,16 +34,17 @@ finds() { # finds BUG
     return 1
 }
 
-category() { sed -n "\|^    /// $1[0-9]*: |,/^    case /s/^    case //p" Sources/Core/Primitives/PlantedBug.swift; }
+category() { sed -n "\|^    /// $1[0-9]*: |,/^    case /s/^    case //p" Sources/Core/Primitives/Planted{,Node}Bug.swift; }
 bugs_of() { # bugs_of PROFILE
     case $1 in
-        node) sed -n 's/^    case //p' Sources/Core/Primitives/PlantedNodeBug.swift ;;
+        node) sed -n 's/^    case //p' Sources/Core/Primitives/PlantedNodeBug.swift | grep -vxFf <(category S) ;;
+        shards) category S ;;
         lifecycle) category H && echo doesNotSync ;;
         placement) category P ;;
     esac
 }
 
-for profile in node lifecycle placement; do
+for profile in node shards lifecycle placement; do
     for bug in $(bugs_of "$profile"); do
         if [[ $# = 0 || " $* " == *" $bug "* ]]; then check "$bug is found" finds "$bug"; fi
     done

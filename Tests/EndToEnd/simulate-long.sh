@@ -19,6 +19,7 @@ new_seeds() { # new_seeds PROFILE COUNT
 }
 new_seeds node 12
 new_seeds messages 50
+new_seeds shards 30
 new_seeds lifecycle 90
 new_seeds identity 20
 new_seeds damage 48

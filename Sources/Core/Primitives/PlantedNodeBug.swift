@@ -1,5 +1,5 @@
 /// A bug outside the consensus core that a test build can enable. The simulator's `node` profile must find
-/// each one (`Tests/EndToEnd/planted-nodes.sh`).
+/// each one, or `shards` if it is of category S (`Tests/EndToEnd/planted-nodes.sh`).
 public enum PlantedNodeBug: String, Sendable {
     /// A node reports that it is ready before its replicas have been rebuilt.
     case readyBeforeRebuild
@@ -21,9 +21,9 @@ public enum PlantedNodeBug: String, Sendable {
     case skipsReauthorization
     /// A lock's waiter gets no lease, so it outlives its client.
     case waitersNeverExpire
-    /// The source of a move goes on applying a shard's writes after its seal.
+    /// S1: The source of a move goes on applying a shard's writes after its seal.
     case sealedShardAcceptsWrites
-    /// The destination of a move serves a shard without its last entries.
+    /// S2: The destination of a move serves a shard without its last entries.
     case activatesIncompleteShard
 }
 

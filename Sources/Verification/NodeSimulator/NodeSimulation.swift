@@ -7,7 +7,7 @@ package import Simulator
 /// The profiles that run unmodified `parley` processes in virtual time.
 package enum NodeSimulation {
     package enum Profile: String {
-        case node, lifecycle, placement, fleet, identity, damage, proxy, messages
+        case node, lifecycle, placement, fleet, identity, damage, proxy, messages, shards
     }
 
     private enum LifecycleScenario: CaseIterable {
@@ -68,6 +68,7 @@ package enum NodeSimulation {
         func select<Scenario>(_ all: [Scenario]) -> Scenario { all[Int(seed % UInt64(all.count))] }
         let procedures: Procedures = Procedures(cluster)
         cluster.hasNamespacePorts = profile == .node
+        cluster.sharesGroups = profile == .shards
         if profile == .fleet { cluster.spreadOverZones() }
         let proxyScenario: ProxyScenarios.Kind = select(ProxyScenarios.Kind.allCases)
         if profile == .proxy { ProxyScenarios.addProxy(for: proxyScenario, to: cluster) }
@@ -80,6 +81,7 @@ package enum NodeSimulation {
             try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.all))
         case .proxy: try await ProxyScenarios(cluster, procedures).perform(proxyScenario)
         case .messages: try await runMessages(on: cluster, procedures: procedures)
+        case .shards: return try await runMoves(on: cluster, procedures: procedures)
         case .identity: try await runLogins(on: cluster)
         case .damage:
             try await DiskDamage(cluster).inject(select(DiskDamage.Kind.allCases), procedures: procedures)
@@ -129,6 +131,28 @@ package enum NodeSimulation {
         }
         for workload in [first, second] { workload.requestStop() }
         for workload in [first, second] { try await workload.finish() }
+    }
+
+    private static func runMoves(on cluster: Cluster, procedures: Procedures) async throws {
+        let scheduler: Scheduler = cluster.scheduler
+        let journal: JournalWorkload = JournalWorkload(cluster)
+        let optional: [Workload] = [
+            RegisterWorkload(cluster), WatchWorkload(cluster, journal: journal), LockWorkload(cluster),
+            RevocationWorkload(cluster), CounterWorkload(cluster),
+        ]
+        let workloads: [Workload] =
+            [journal, ShardMoveWorkload(cluster)] + optional.filter { _ in scheduler.plan.coinFlip() }
+        for workload in workloads { workload.start() }
+        for _ in 0..<scheduler.plan.number(in: 2...3) {
+            try await scheduler.sleep(upTo: .seconds(3))
+            try await Faults(cluster).injectOne(of: [.crash, .outage, .pause, .isolation, .brokenLink])
+        }
+        if scheduler.plan.coinFlip() { try await PowerFailure(cluster).inject() }
+        for workload in workloads.reversed() { workload.requestStop() }
+        for workload in workloads { try await workload.finish() }
+        try await procedures.awaitHealth()
+        if cluster.takesBackups { try await Restore(cluster, procedures: procedures).check(journal) }
+        for machine in cluster.members { try await cluster.stop(machine) }
     }
 
     private static func runWorkloads(on cluster: Cluster, procedures: Procedures) async throws {

@@ -20,7 +20,8 @@ package struct SimulateOptions: ParsableArguments {
             faults), planner (500 machines with 5,000 modelled groups). These profiles run real parley \
             processes, so their runs depend on the build: node (all APIs, faults and an operator), \
             lifecycle (power failures, recoveries and restores), placement (namespaces that move or fail), \
-            fleet (hung disks, broken links and lost hosts), messages (inboxes, broadcasts and topics).
+            fleet (hung disks, broken links and lost hosts), messages (inboxes, broadcasts and topics), \
+            shards (moves between Raft groups).
 
             Exits with 1 if any run fails. Each failure is reported with the command that reproduces it, \
             its last steps, and a smaller run that fails in the same way.
@@ -58,7 +59,7 @@ package struct SimulateOptions: ParsableArguments {
             help: ArgumentHelp(
                 """
                 The simulation profile: lite, std, members, scarce, wide, long, lifecycle, placement, \
-                planner, node, fleet, identity, damage, proxy or messages.
+                planner, node, fleet, identity, damage, proxy, messages or shards.
                 """,
                 valueName: "name"))
         package var profile = ProfileName.std
@@ -112,5 +113,5 @@ package struct SimulateOptions: ParsableArguments {
 /// The values of `--profile`.
 package enum ProfileName: String, CaseIterable, ExpressibleByArgument {
     case lite, std, members, scarce, wide, long, lifecycle, placement, planner, node, fleet, identity, damage
-    case proxy, messages
+    case proxy, messages, shards
 }

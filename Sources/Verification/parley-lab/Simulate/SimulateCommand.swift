@@ -81,7 +81,7 @@ extension Profile {
         case .scarce: self = .scarce
         case .wide: self = .wide
         case .long: self = .long
-        case .lifecycle, .placement, .planner, .node, .fleet, .identity, .damage, .proxy, .messages:
+        case .lifecycle, .placement, .planner, .node, .fleet, .identity, .damage, .proxy, .messages, .shards:
             return nil
         }
     }

@@ -1,0 +1,94 @@
+"""Shards share Raft groups, whose number follows the machines."""
+
+import time
+from collections import Counter
+from datetime import UTC, datetime
+from http import HTTPStatus
+
+import pytest
+from fixture.cluster import ADMIN, SHARDED
+from fixture.waiting import wait_until
+from traffic import Traffic, stored_keys
+
+SHARDS = 12
+SETTINGS = {"shares_groups": True, "shards": SHARDS, "sync_delay_ms": 0, "etcd": False, "consul": False}
+
+
+def layout(admin, name=SHARDED):
+    """Returns how many shards each set of nodes has."""
+    count = admin.get(f"/ns/{name}").json()["shards"]
+    return Counter(frozenset(admin.get(f"/ns/{name}.{index}").json()["nodes"]) for index in range(count))
+
+
+def wait_for_sets(admin, sets, name=SHARDED):
+    def is_settled():
+        shares = layout(admin, name)
+        is_even = len(shares) == sets and len(set(shares.values())) == 1
+        return is_even and not admin.get("/placement").json()["moves"]
+
+    wait_until(f"{name} is divided evenly among {sets} sets of nodes", is_settled, 120)
+    assert len(frozenset().union(*layout(admin, name))) == 3 * sets
+
+
+def group_count(node):
+    return len(list((node.data_directory / "groups").iterdir()))
+
+
+@pytest.mark.cluster(hosts=0, spares=3, **SETTINGS)
+def test_shards_follow_the_machines_and_backups_span_their_moves(cluster, checks):
+    checks.allow_moves()
+    cluster.declare_fault()
+    admin = cluster.client(user=ADMIN)
+    assert [group_count(node) for node in cluster.voters] == [1, 1, 1]
+    traffic = Traffic(cluster, SHARDED, cluster.voters)
+    cluster.add_hosts(3)
+    wait_for_sets(admin, 2)
+    between = time.time()
+    for host in cluster.hosts:
+        admin.request("PATCH", f"/members/{host.name}", {"drain": True})
+    wait_for_sets(admin, 1)
+    traffic.stop()
+    assert not traffic.errors
+    print(f"the slowest put took {traffic.longest_seconds:.3f} s")
+
+    moment = datetime.fromtimestamp(between, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    cluster.parley("ns", "restore", SHARDED, "--as=copy", f"--at={moment}", f"--endpoints={cluster.url(cluster.nodes[0])}")
+    restored = stored_keys(admin, "/ns/copy")
+    assert {key for key, at in traffic.written.items() if at < between} <= restored
+    assert restored <= {key for key, at in traffic.written.items() if at < between + traffic.longest_seconds + 0.01}
+    # A restore gives each shard a group of its own, and the planner packs them.
+    wait_until("the copy is packed", lambda: all(group_count(node) == len(["sharded", "copy"]) for node in cluster.voters))
+    assert stored_keys(admin, "/ns/copy") == restored
+
+
+@pytest.mark.cluster(hosts=0, spares=3, **SETTINGS)
+def test_moves_lose_nothing_when_nodes_are_killed(cluster, checks):
+    checks.allow_moves()
+    cluster.declare_fault()
+    admin = cluster.client(user=ADMIN)
+    traffic = Traffic(cluster, SHARDED, cluster.voters[:1])
+    cluster.add_hosts(3)
+    wait_until("a move has begun", lambda: admin.get("/placement").json()["moves"])
+    for victim in [cluster.voters[1], cluster.hosts[0], cluster.voters[2], cluster.hosts[1]]:
+        cluster.kill(victim)
+        time.sleep(0.5)
+        cluster.start_nodes(victim)
+    wait_for_sets(admin, 2)
+    traffic.stop()
+    assert not [error for error in traffic.errors if getattr(error, "status", None) == HTTPStatus.NOT_FOUND]
+
+
+@pytest.mark.cluster(hosts=3, **SETTINGS)
+def test_division_keeps_keys_locks_and_watches(cluster, checks):
+    checks.allow_moves()
+    cluster.declare_fault()
+    admin = cluster.client(user=ADMIN)
+    cluster.create_namespace("orders")
+    traffic = Traffic(cluster, "orders", cluster.nodes)
+    for count in [2, 8]:
+        time.sleep(1)
+        cluster.parley("ns", "set", "orders", f"--shards={count}", f"--endpoints={cluster.url(cluster.nodes[0])}")
+        wait_for_sets(admin, 2, "orders")
+        assert layout(admin, "orders").total() == count
+    traffic.stop()
+    assert not traffic.errors
