@@ -49,12 +49,13 @@ package struct ShardRouter {
         (self.sharding, self.api) = (sharding, api)
     }
 
-    /// Returns a router whose positions name these shards. A shard that is restored or created again is
-    /// another group, and a rebuilt cluster has another root history.
+    /// Returns a router whose positions name these shards. A shard keeps its ID when it moves, but not
+    /// when it is restored or created again. A rebuilt cluster has another root history.
     package func naming(_ shards: [Namespace], in root: Keyspace) -> ShardRouter {
         var router: ShardRouter = self
+        let ids: String = shards.map { String($0.shardID.rawValue) }.joined(separator: ", ")
         router.history = root.positionHistory.map { history in
-            UInt32(truncatingIfNeeded: fnv1a("\(history) \(shards.map(\.group.rawValue))".utf8))
+            UInt32(truncatingIfNeeded: fnv1a("\(history) [\(ids)]".utf8))
         }
         return router
     }
