@@ -41,6 +41,10 @@ final class MergedRequest: RelayedWork {
         _ merger: any ShardMerger, for request: Request, shards: [Namespace], on handle: RequestHandle,
         service: RelayService
     ) {
+        let merger: any ShardMerger = merger.grouping(shards) { [host = service.client.host] shard in
+            let entry: Namespace? = host.catalogue[shards[shard].name]
+            return entry?.group == shards[shard].group && entry?.residence == shards[shard].residence
+        }
         (self.merger, self.shards, self.service, isHead) = (merger, shards, service, request.method == .head)
         writer = StreamWriter(transport: service.client.transport, handle: handle)
         (calls, unacknowledged) = (shards.map { _ in nil }, shards.map { _ in 0 })

@@ -4,7 +4,7 @@ import Primitives
 import Watches
 
 /// Sends the same request to all shards, and combines their small responses.
-final class BroadcastMerger: ShardMerger {
+final class BroadcastMerger: GroupableMerger {
     enum Kind {
         /// Adds up the numbers of keys.
         case count
@@ -23,11 +23,17 @@ final class BroadcastMerger: ShardMerger {
     private let context: MergeContext
     private let kind: Kind
     private var responses: [ShardResponse]
+    /// The results that have come without JSON.
+    private var counts: [ShardCount?]
     private var sent = 0
+    private lazy var unconditionalRequest: HTTP.Request = context.request.replacingFields([
+        ("if-match", nil), ("if-none-match", nil),
+    ])
 
     init(_ kind: Kind, _ context: MergeContext) {
         (self.kind, self.context) = (kind, context)
         responses = context.shards.map { _ in ShardResponse() }
+        counts = context.shards.map { _ in nil }
     }
 
     var bufferedBytes: Int { responses.reduce(0) { $0 + $1.body.count } }
@@ -37,6 +43,18 @@ final class BroadcastMerger: ShardMerger {
     }
 
     func fail(_ problem: Problem, from shard: Int) { responses[shard].fail(problem) }
+
+    var isGroupable: Bool { kind == .count || kind == .request && context.request.method.isSafe }
+    func cursorRevision(of _: Int) -> Revision { .zero }
+
+    func receive(_ result: GroupResponse.Result, from shard: Int) {
+        switch result {
+        case .body(let body): receive(head: nil, body: body, isLast: true, from: shard)
+        case .count(let count):
+            counts[shard] = count
+            receive(head: nil, body: [], isLast: true, from: shard)
+        }
+    }
 
     func next() -> MergeStep? {
         // The first shard alone checks a condition, so that two clients cannot each win some of the shards.
@@ -49,18 +67,19 @@ final class BroadcastMerger: ShardMerger {
         }
         if sent < responses.count {
             sent += 1
-            guard sent > 1 else { return .request(context.request, shard: 0) }
-            let request: HTTP.Request = context.request.replacingFields([
-                ("if-match", nil), ("if-none-match", nil),
-            ])
-            return .request(request, shard: sent - 1)
+            return .request(sent == 1 ? context.request : unconditionalRequest, shard: sent - 1)
         }
         guard responses.allSatisfy(\.isComplete) else { return nil }
         if kind == .request { return context.requestOutcome(from: responses) }
         if let problem { return context.respond(problem) }
-        let results = responses.map { $0.json ?? .null }
+        let results: [JSONValue] = context.shards.map {
+            counts[$0] == nil ? responses[$0].json ?? .null : .null
+        }
         func sum(_ name: String) -> UInt64 { results.reduce(0) { $0 + ($1[name]?.unsigned ?? 0) } }
-        let position = context.position(after: results.map { $0["revision"]?.unsigned ?? 0 })
+        let position = context.position(
+            after: context.shards.map {
+                counts[$0]?.revision.rawValue ?? results[$0]["revision"]?.unsigned ?? 0
+            })
         var response = context.json { json in
             guard kind == .count || kind == .delete else {
                 for member in results[0].members ?? [] where member.name != "revision" {
@@ -74,7 +93,7 @@ final class BroadcastMerger: ShardMerger {
                 return
             }
             let name = kind == .count ? "count" : "deleted"
-            json.field(name, sum(name))
+            json.field(name, counts.reduce(sum(name)) { $0 + ($1?.keys ?? 0) })
             json.field("position", position.description)
         }
         response.status = responses[0].head?.status ?? 200

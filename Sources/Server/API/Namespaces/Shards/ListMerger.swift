@@ -6,7 +6,7 @@ import Watches
 
 /// Merges the shards' lists in key order. It reads each shard in small pages, all at the revision of that
 /// shard's first page.
-final class ListMerger: ShardMerger {
+final class ListMerger: GroupableMerger {
     /// What is listed.
     struct Query {
         /// Identifies the list in page tokens.
@@ -43,7 +43,7 @@ final class ListMerger: ShardMerger {
     /// Limits a shard's page, so that the pages of all shards fit in memory together.
     static let pageBytesHeader = "parley-page-bytes"
     private static let entriesPerStep = 1_000
-    private static let maxShardPageBytes: Int = 256 << 10
+    static let maxShardPageBytes: Int = 256 << 10
     /// A page has at least one value, which may be this large.
     private static let shardResponseBytes: Int = 3 << 19
     /// The memory of a parsed entry besides its text.
@@ -53,6 +53,7 @@ final class ListMerger: ShardMerger {
 
     private let context: MergeContext
     private let query: Query
+    private let cursor: Cursor?
     private var shards: [Shard]
     /// The shards whose next page must be requested, and the number that are in flight.
     private var starved: [Int], awaited = 0
@@ -67,6 +68,7 @@ final class ListMerger: ShardMerger {
 
     init(_ query: Query, after cursor: Cursor?, _ context: MergeContext) {
         (self.query, self.context, starved) = (query, context, Array(context.shards))
+        self.cursor = cursor
         let limit = query.limit ?? context.api.settings.limits.maximumPageCount
         let size = min(limit, limit * 5 / 4 / context.sharding.count + 8)
         shards = context.shards.map { index in
@@ -78,6 +80,16 @@ final class ListMerger: ShardMerger {
     var bufferedBytes: Int { pageBytes + byteCount * Self.itemCopies }
     var paging: MergePaging? {
         MergePaging(responseBytes: Self.shardResponseBytes, isExport: query.limit == nil)
+    }
+
+    var isGroupable: Bool { true }
+    func cursorRevision(of shard: Int) -> Revision { cursor?.revisions[shard] ?? .zero }
+
+    func receive(_ result: GroupResponse.Result, from shard: Int) {
+        guard case .body(let body) = result else {
+            return fail(Problem(.internal, "the list is not valid JSON"), from: shard)
+        }
+        receive(head: nil, body: body, isLast: true, from: shard)
     }
 
     func endEarly() -> HTTP.Response? {

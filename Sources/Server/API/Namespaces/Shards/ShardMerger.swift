@@ -69,8 +69,10 @@ struct MergeContext {
     init(_ request: HTTP.Request, namespace: String, sharding: Sharding, traits: RequestTraits, api: HTTPAPI)
     {
         (self.api, self.namespace, self.sharding, self.traits) = (api, namespace, sharding, traits)
-        var request = request.replacingFields([("accept", "application/json"), ("last-event-id", nil)])
-            .replacingParameters([("pretty", nil), ("explain", nil), ("redirect", nil), ("forward", nil)])
+        var request = request.replacingFields([
+            ("accept", "application/json"), ("last-event-id", nil), (GroupRead.field.description, nil),
+        ])
+        .replacingParameters([("pretty", nil), ("explain", nil), ("redirect", nil), ("forward", nil)])
         if request.method == .head { request.method = .get }
         // Of the preferences, only a wait is meaningful for a shard.
         if let prefer = request.fieldText("prefer") {
