@@ -36,6 +36,8 @@ final class ReadHandler: EnvironmentAccess {
     private let refusals: RefusalResponder
     /// Reads that wait until the revision history is complete, at most one per connection.
     private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
+    /// Set for a carried shard.
+    var siblings: SiblingReader?
 
     /// The components that send responses.
     struct Output {
@@ -208,10 +210,12 @@ final class ReadHandler: EnvironmentAccess {
     private func respond(
         _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant
     ) {
-        switch render(plan, on: handle, context) {
+        var result: ReadResult = render(plan, on: handle, context)
+        siblings?.extend(&result, of: plan, context, on: handle)
+        switch result {
         case .wait: longPolls.park(handle, .change(plan), until: deadline, plan.traits)
         case .offload: renderInBackground(plan, on: handle, context, until: deadline)
-        case let result: deliver(result, to: plan, on: handle)
+        default: deliver(result, to: plan, on: handle)
         }
     }
 
@@ -380,6 +384,10 @@ final class ReadHandler: EnvironmentAccess {
         }
         permissions.recordVisibleKeys(of: plan, on: handle)
         calls.offload(queueable(ticket, plan, on: handle), work) { [self] result, revision in
+            // An own store that has left may have been emptied while the read waited for the pool.
+            if environment.hasShardLeft, core.shard == nil, core.groupStore.shards.ownPhase == .gone {
+                return respond(plan, on: handle, context, until: deadline)
+            }
             switch result {
             case .response(let response): sendLarge(response, of: ticket, on: handle)
             case .wait:

@@ -139,6 +139,11 @@ final class CarriedShardHost: EnvironmentAccess {
             onInput()
             wake(turn)
         }
+        components.handlers.reads.siblings = SiblingReader(for: components.base) { [weak self] id in
+            guard let self, let sibling = serving[id], sibling.shard.core.acceptsWrites else { return nil }
+            sibling.touch(in: turnNumber)
+            return sibling.shard.core
+        }
         all.append(turn)
         serving[entry.shardID] = turn
         byNumber[turn.number] = turn
