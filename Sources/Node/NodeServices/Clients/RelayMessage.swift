@@ -93,8 +93,6 @@ extension RelayMessage {
     private static let extendedVersion: UInt8 = 2
     /// Adds `shard` too.
     private static let addressedVersion: UInt8 = 3
-    /// In place of the Boolean before a certificate, it adds the time of issue.
-    private static let datedCertificate: UInt8 = 2
     private static let maxFields = 1_024
 
     package func encode() -> [UInt8] {
@@ -108,22 +106,10 @@ extension RelayMessage {
         writer.varint(content.group.rawValue)
         if let shard = content.shard { writer.varint(shard.rawValue) }
         writer.varint(content.accessVersion)
-        writer.string(content.client.address)
-        writer.bool(content.client.isEncrypted)
-        let issuedAt: WallTime? = content.client.certificate?.issuedAt
-        writer.byte(issuedAt != nil ? Self.datedCertificate : content.client.certificate != nil ? 1 : 0)
-        if let certificate = content.client.certificate {
-            writer.string(certificate.name)
-            writer.bool(certificate.isNode)
-            if let issuedAt { writer.signed(issuedAt.milliseconds) }
-        }
+        content.client.encode(into: &writer)
         writer.string(content.hold?.encoded ?? "")
         if isExtended { writer.bool(content.write != nil) }
-        if let write = content.write {
-            writer.fixed(write.id.high)
-            writer.fixed(write.id.low)
-            write.stamp.encode(into: &writer)
-        }
+        content.write?.encode(into: &writer)
         let (request, fields) = (content.request, content.request.fields)
         writer.byte(request.method.rawValue)
         writer.sized(request.path)
@@ -156,22 +142,10 @@ extension RelayMessage {
         let group: GroupID = GroupID(try reader.varint())
         let shard: ShardID? = version == addressedVersion ? ShardID(try reader.varint()) : nil
         let accessVersion: UInt64 = try reader.varint()
-        var client = ConnectionInfo(address: try reader.string())
-        client.isRemote = !client.address.isEmpty && !CheckTarget.isLoopback(client.address)
-        client.isEncrypted = try reader.bool()
-        let form: UInt8 = try reader.byte()
-        guard form <= datedCertificate else { throw .malformed }
-        if form > 0 {
-            client.certificate = ClientCertificate(
-                name: try reader.string(), isNode: try reader.bool(),
-                issuedAt: form == datedCertificate ? WallTime(milliseconds: try reader.signed()) : nil)
-        }
+        let client: ConnectionInfo = try ConnectionInfo(reading: &reader)
         let hold = HoldDescriptor(encoded: try reader.string())
         var write: Write?
-        if isExtended, try reader.bool() {
-            let id: RequestID = RequestID(high: try reader.fixed(), low: try reader.fixed())
-            write = Write(id: id, stamp: try WriteStamp(reading: &reader))
-        }
+        if isExtended, try reader.bool() { write = try Write(reading: &reader) }
         guard let method = Method(rawValue: try reader.byte()) else { throw .malformed }
         let (path, query, count) = (Array(try reader.sized()), Array(try reader.sized()), try reader.count())
         guard path.first == UInt8(ascii: "/"), count <= maxFields else { throw .malformed }
@@ -189,6 +163,46 @@ extension RelayMessage {
         content.write = write
         content.shard = shard
         return content
+    }
+}
+
+extension RelayMessage.Write {
+    func encode(into writer: inout ByteWriter) {
+        writer.fixed(id.high)
+        writer.fixed(id.low)
+        stamp.encode(into: &writer)
+    }
+
+    init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        let id: RequestID = RequestID(high: try reader.fixed(), low: try reader.fixed())
+        self.init(id: id, stamp: try WriteStamp(reading: &reader))
+    }
+}
+
+extension ConnectionInfo {
+    /// In place of the Boolean before a certificate, it adds the time of issue.
+    private static let datedCertificate: UInt8 = 2
+
+    func encode(into writer: inout ByteWriter) {
+        writer.string(address)
+        writer.bool(isEncrypted)
+        guard let certificate else { return writer.byte(0) }
+        writer.byte(certificate.issuedAt == nil ? 1 : Self.datedCertificate)
+        writer.string(certificate.name)
+        writer.bool(certificate.isNode)
+        if let issuedAt = certificate.issuedAt { writer.signed(issuedAt.milliseconds) }
+    }
+
+    init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        self.init(address: try reader.string())
+        isRemote = !address.isEmpty && !CheckTarget.isLoopback(address)
+        isEncrypted = try reader.bool()
+        let form: UInt8 = try reader.byte()
+        guard form <= Self.datedCertificate else { throw .malformed }
+        guard form > 0 else { return }
+        certificate = ClientCertificate(
+            name: try reader.string(), isNode: try reader.bool(),
+            issuedAt: form == Self.datedCertificate ? WallTime(milliseconds: try reader.signed()) : nil)
     }
 }
 
