@@ -1,7 +1,7 @@
 import Platform
 import Primitives
 
-/// Chooses the least time between a group's batches of writes.
+/// Chooses the least time between a group's batches of writes, or between the frames that are relayed to it.
 ///
 /// Clients that are spread over many groups give each one only a write or two at a time, and a round of
 /// replication costs several times as much as a write. While the CPU is the limit, writes wait anyway, and
@@ -24,7 +24,7 @@ struct BatchPacer {
 
     func isDue(at now: Instant) -> Bool { now - reviewedAt >= Self.reviewInterval }
 
-    /// `groups` have had writes on this loop since the last review.
+    /// `groups` have had work on this loop since the last review.
     mutating func review(groups: Int, at now: Instant, statistics: () -> SchedulerStatistics?) {
         let elapsed: Instant.TimeAmount = now - exchange(&reviewedAt, with: now)
         let current: SchedulerStatistics? = groups < Self.minGroups ? nil : statistics()

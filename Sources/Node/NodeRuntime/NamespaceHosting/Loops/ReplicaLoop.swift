@@ -19,6 +19,9 @@ final class ReplicaLoop {
         let id: ReplicaID
         let statistics: Published<ReplicaStatistics>
         var reported: ReplicaSummary = .starting
+        /// The status for clients' requests, and the loop's `changeCount` when it was taken.
+        var current: ReplicaSummary = .starting
+        var currentAt: Int = 0
         /// The earliest time to publish the statistics again, and whether a turn has outdated them.
         var nextPublication: Instant = .zero
         var isOutdated: Bool = false
@@ -62,12 +65,16 @@ final class ReplicaLoop {
     private var review: (number: Int, activeGroups: Int) = (1, 0)
     private var snapshot: RootSnapshot?
     private var isNodeStopping: Bool = false
+    private let replies: FrameReplies
+    /// Counts the turns, and all input but clients' requests, which change no replica's status.
+    private var changeCount: Int = 1
 
     /// Creates the main event loop's instance, or with `transport` that of another loop.
     init(beside root: RootReplica, shared: SharedServices, transport: LoopTransport? = nil) {
         self.root = transport == nil ? root : nil
         self.shared = shared
         self.transport = transport
+        replies = FrameReplies(transport: shared.transport)
         configuration = root.configuration
         log = root.environment.report
         ports.onFailure = { [unowned self] in report(.fatal($0)) }
@@ -167,13 +174,18 @@ final class ReplicaLoop {
     /// Returns false if the event belongs to no replica's mailbox.
     func handle(_ event: Poller.Ready) -> Bool {
         guard PollerToken.replicas.contains(event.token) else { return false }
+        changeCount += 1
         replica(of: GroupID(event.token - PollerToken.replicas.lowerBound))?.drainMailbox()
         return true
     }
 
-    func drainMailboxes() { for entry in entries { entry.replica.drainMailbox() } }
+    func drainMailboxes() {
+        changeCount += 1
+        for entry in entries { entry.replica.drainMailbox() }
+    }
 
     func perform(_ command: LoopCommand) {
+        if case .request = command {} else { changeCount += 1 }
         switch command {
         case .start(let id, let loaded, let settings, let snapshot, let statistics):
             start(id, loaded, settings, snapshot, statistics)
@@ -217,20 +229,46 @@ final class ReplicaLoop {
     }
 
     private func serve(_ routed: RoutedRequest, _ client: SharedRequest?) {
+        if routed.route == nil, routed.request.isCommandFrame { return serveFrame(routed, client) }
         guard let index = indexes[routed.group] else { return report(.returned(routed)) }
-        let replica: NamespaceReplica = entries[index].replica
+        let entry: Entry = entries[index]
         if let route = routed.route, !routed.request.isMetricsScrape {
-            replica.recordActivity()
-            let status: ReplicaSummary = replica.status
-            guard route.scope == .replica || status.servesRequests && status.shards.serves(route.shard),
-                status.isReady(accessVersion: route.accessVersion)
+            prepareForClients(entry)
+            guard
+                route.scope == .replica
+                    || entry.current.servesRequests && entry.current.shards.serves(route.shard),
+                entry.current.isReady(accessVersion: route.accessVersion)
             else {
                 reportStatus(at: index)
                 return report(.returned(routed))
             }
+        } else {
+            changeCount += 1
         }
         if let client { transport?.begin(client) }
-        replica.route(routed.request, to: routed.route?.shard, on: routed.handle)
+        entry.replica.route(routed.request, to: routed.route?.shard, on: routed.handle)
+    }
+
+    private func serveFrame(_ routed: RoutedRequest, _ client: SharedRequest?) {
+        if let client { transport?.begin(client) }
+        if let index = indexes[routed.group], let frame = try? CommandFrame(decoding: routed.request.body) {
+            let entry: Entry = entries[index]
+            prepareForClients(entry)
+            if entry.current.servesRequests, entry.current.isReady(accessVersion: frame.header.accessVersion)
+            {
+                let reply: FrameReply = FrameReply(
+                    to: routed.handle, itemCount: frame.items.count, in: replies)
+                return entry.replica.serve(frame, reply: reply)
+            }
+        }
+        shared.transport.respond(to: routed.handle, CommandFrame.refusal)
+    }
+
+    /// Wakes a replica and takes its status, once for a series of clients' requests.
+    private func prepareForClients(_ entry: Entry) {
+        guard exchange(&entry.currentAt, with: changeCount) != changeCount else { return }
+        entry.replica.recordActivity()
+        entry.current = entry.replica.status
     }
 
     private func receive(_ new: RootSnapshot) {
@@ -247,6 +285,7 @@ final class ReplicaLoop {
     // MARK: Turns
 
     var deadline: Instant {
+        guard !replies.hasOutput else { return .zero }
         var deadline: Instant = closing.isEmpty ? .never : shared.clock.now + Self.closeInterval
         for (index, until) in sleepsUntil.enumerated() {
             deadline = min(deadline, until == .zero ? entries[index].deadline : until)
@@ -279,6 +318,8 @@ final class ReplicaLoop {
             if entry.isOutdated, entry.nextPublication <= now || replica.isQuiescent { publish(entry) }
             sleepsUntil[index] = replica.hasOutput ? .zero : entry.deadline
         }
+        changeCount += 1
+        replies.flush()
     }
 
     private func countWrites(of entry: Entry) {
