@@ -17,7 +17,6 @@ final class ForwardedRequest: RelayedWork {
     private let namespace: Namespace
     private let handle: RequestHandle
     private let call: RelayCall
-    private let id: RequestID?
     private let isLongLived: Bool
     private var writer: StreamWriter
     private var isEndless = false
@@ -29,15 +28,18 @@ final class ForwardedRequest: RelayedWork {
     private var remainingGrowth: Int = 1 << 20
     private var nextSilenceCheck: Instant
 
-    init(_ request: Request, to namespace: Namespace, on handle: RequestHandle, service: RelayService) {
+    init(
+        _ request: Request, to namespace: Namespace, on handle: RequestHandle,
+        after first: RelayCall.FirstAttempt?, service: RelayService
+    ) {
         let transport = service.client.transport
         (self.request, self.namespace, self.handle, self.service) = (request, namespace, handle, service)
         self.request.body = []
         var sent = request
         // The response to the relaying POST must have the body that its head announces.
         if sent.method == .head { sent.method = .get }
-        id = service.client.requestID(for: request, on: handle)
-        call = RelayCall(sent, to: namespace, for: handle, id: id, through: service.client)
+        let id: RequestID? = first == nil ? service.client.requestID(for: request, on: handle) : nil
+        call = RelayCall(sent, to: namespace, for: handle, id: id, after: first, through: service.client)
         isLongLived = service.client.responder.api.isLongLived(request)
         writer = StreamWriter(transport: transport, handle: handle)
         nextSilenceCheck = service.now + LongPollManager.maxSilence
@@ -45,7 +47,17 @@ final class ForwardedRequest: RelayedWork {
 
     func start() {
         if isLongLived { writer.transport.watch(handle) }
+        // The upload of a restore is for its seed alone.
+        if namespace.servesClients { call.onDivided = { [weak self] in self?.chooseShardAgain($0) } }
         call.start { [self] in handle($0) }
+    }
+
+    private func chooseShardAgain(_ sent: Request) {
+        var original: Request = sent
+        original.method = request.method
+        service.finish(handle)
+        writer.transport.watch(handle, false)
+        service.onDivided(original, namespace.baseName, handle)
     }
 
     private func handle(_ event: RelayCall.Event) {
@@ -96,7 +108,7 @@ final class ForwardedRequest: RelayedWork {
     /// Responds with an error, or ends a watch with one. Any other response that has begun is broken off.
     private func fail(_ problem: Problem) {
         guard writer.hasBegun else {
-            return service.reject(request, problem, on: handle, id: id, in: namespace.name)
+            return service.reject(request, problem, on: handle, id: call.requestID, in: namespace.name)
         }
         let isBetweenLines: Bool = tail.suffix(format == .events ? 2 : 1).allSatisfy {
             $0 == UInt8(ascii: "\n")

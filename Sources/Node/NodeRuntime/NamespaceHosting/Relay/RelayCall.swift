@@ -22,13 +22,30 @@ final class RelayCall {
         case failed(Problem)
     }
 
+    /// An attempt as a command in a frame, which has brought no plain result.
+    struct FirstAttempt {
+        enum End {
+            /// The replica has executed nothing, and is not at fault.
+            case declined
+            case failed(String, mayHaveExecuted: Bool)
+            /// The frame has reached no replica, or a proxy has lost the response.
+            case unserved(Response)
+            case responded(Response)
+        }
+
+        let node: NodeID
+        let startedAt: Instant
+        let write: RelayMessage.Write?
+        let end: End
+    }
+
     /// For how long replicas that can't be reached are tried again. `ParleyClient` divides its 5 s among
     /// three endpoints, and should get the cause before it gives up on one.
     private static let retryDuration = Instant.TimeAmount.milliseconds(1_200)
     /// A replica that takes longer than this to reject a request has already waited for a leader.
-    private static let quickRejection = Instant.TimeAmount.milliseconds(500)
+    static let quickRejection = Instant.TimeAmount.milliseconds(500)
     /// How much longer than its timeout a request may take, to transfer and render large bodies.
-    private static let grace = Instant.TimeAmount.seconds(5)
+    static let grace = Instant.TimeAmount.seconds(5)
 
     private static let maxControlBytes: Int = 1 << 10
     /// A node can't confirm a request until its body has arrived, which may take long for a larger one.
@@ -37,7 +54,12 @@ final class RelayCall {
     private unowned let client: RelayClient
     private let name: String
     private let shard: ShardID
+    private let shardCount: Int
     private let handle: RequestHandle
+    /// Set until the next attempt.
+    private var first: FirstAttempt?
+    /// Gets the request instead of the handler getting an error, if it must choose its shard again.
+    var onDivided: ((Request) -> Void)?
     /// The last group that has said that it does not serve the shard.
     private var refusedBy: GroupID?
     let owner: FlowKey
@@ -67,11 +89,13 @@ final class RelayCall {
 
     init(
         _ request: Request, to namespace: Namespace, for handle: RequestHandle, hold: HoldDescriptor? = nil,
-        id: RequestID? = nil, through client: RelayClient
+        id: RequestID? = nil, after first: FirstAttempt? = nil, through client: RelayClient
     ) {
         let api = client.responder.api
-        (self.client, name, startedAt) = (client, namespace.name, client.now)
+        (self.client, name, startedAt) = (client, namespace.name, first?.startedAt ?? client.now)
         shard = namespace.shardID
+        shardCount = namespace.sharding.count
+        self.first = first
         self.handle = handle
         owner = client.owner(of: handle, in: namespace.name)
         var info: ConnectionInfo = client.transport.connectionInfo(of: handle)
@@ -79,7 +103,9 @@ final class RelayCall {
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
             hold: hold)
-        if let id { content.write = RelayMessage.Write(id: id, stamp: client.stamp(for: shard)) }
+        content.shard = namespace.address
+        content.write =
+            first?.write ?? id.map { RelayMessage.Write(id: $0, stamp: client.stamp(for: namespace.shardID)) }
         preference =
             request.hasPathPrefix("/snapshots") ? .stable : request.method.isSafe ? .nearest : .leader
         let timeout = api.timeout(of: request)
@@ -89,12 +115,27 @@ final class RelayCall {
         (waits, isLongLived) = (wait > .zero, api.isLongLived(request) || isWatch)
         deadline = startedAt + timeout + wait + Self.grace
         if request.method.isSafe, !isLongLived, request.hasPathPrefix("/kv/") {
-            failoverAt = startedAt + max(Self.quickRejection, .milliseconds(Int(timeout.milliseconds / 2)))
+            failoverAt = startedAt + Self.failoverTime(within: timeout)
         }
+        guard let first else { return }
+        untried = client.selector.candidates(of: namespace, preferring: preference).reversed()
+        untried.removeAll { $0 == first.node }
     }
+
+    /// How long a read of one key waits for its first replica.
+    static func failoverTime(within timeout: Instant.TimeAmount) -> Instant.TimeAmount {
+        max(quickRejection, .milliseconds(Int(timeout.milliseconds / 2)))
+    }
+
+    /// The ID of the write's latest attempt.
+    var requestID: RequestID? { content.write?.id }
 
     /// Sends the request. The handler may be called before this returns.
     func start(_ handler: @escaping (Event) -> Void) {
+        if let first {
+            self.handler = handler
+            return resume(after: first.end)
+        }
         let hasRoom: Bool = client.hasRoom(for: owner, isLongLived: isLongLived) {
             CallClass.isRenewal(
                 client.responder.api.plan(for: content.request).operation,
@@ -109,7 +150,20 @@ final class RelayCall {
         beginRound()
     }
 
-    private var node: NodeID? { attempt?.node }
+    private func resume(after end: FirstAttempt.End) {
+        switch end {
+        case .declined: beginRound()
+        case .failed(let reason, let mayHaveExecuted):
+            if failoverAt <= client.now { failoverAt = .never }
+            fail(reason, mayHaveExecuted: mayHaveExecuted)
+        case .unserved(let response): receiveUnserved(response, body: response.body)
+        case .responded(var head):
+            let body: [UInt8] = exchange(&head.body, with: [])
+            deliver(head, length: nil, body: body, isLast: true)
+        }
+    }
+
+    private var node: NodeID? { attempt?.node ?? first?.node }
 
     /// Requests that keep a lease alive must not wait behind large values or lists.
     private var trafficClass: TrafficClass {
@@ -149,9 +203,10 @@ final class RelayCall {
     private func beginRound() {
         let current: Namespace? = client.host.catalogue[name]
         guard
-            let namespace = current?.shardID == shard
+            let namespace = current?.shardID == shard && current?.sharding.count == shardCount
                 ? current.map(location) : client.host.pendingSeed(of: shard)
         else {
+            if client.host.isDivided(name, from: shardCount) { return followDivision() }
             let problem: Problem =
                 current == nil
                 ? HTTPAPI.problem(NamespaceRejection.notFound(name))
@@ -164,6 +219,16 @@ final class RelayCall {
         untried = client.selector.candidates(of: namespace, preferring: preference).reversed()
         failures = []
         tryNext()
+    }
+
+    /// A new shard might not recognize a further copy of a write.
+    private func followDivision() {
+        guard let onDivided, !isUncertain else {
+            let code: ProblemCode = isUncertain ? .outcomeUnknown : .namespaceUnavailable
+            return finish(.failed(Problem(code, "'\(name)' has just been divided into more shards")))
+        }
+        cancel()
+        onDivided(content.request)
     }
 
     /// During a move, the shard is in whichever of the two groups has not refused it last.
@@ -195,6 +260,7 @@ final class RelayCall {
     }
 
     private func tryNext() {
+        first = nil
         client.end(number, attempt.take())
         number = client.register(self)
         if let next = untried.popLast() {
@@ -310,6 +376,15 @@ final class RelayCall {
         }
         let isLast = if case .success? = report.end { true } else { false }
         let length = isLast || monitor.isTerminated ? nil : report.field("content-length").flatMap { Int($0) }
+        deliver(head, length: length, body: report.body, isLast: isLast)
+        if case .failure(let error)? = report.end, handler != nil {
+            fail(error.reason, mayHaveExecuted: true)
+        }
+    }
+
+    /// Passes on a part of a replica's response, unless another attempt may do better.
+    private func deliver(_ head: Response?, length: Int?, body: [UInt8], isLast: Bool) {
+        var head: Response? = head
         if head?.status == 504, let node, restamp() {
             untried.append(node)
             return tryNext()
@@ -320,7 +395,7 @@ final class RelayCall {
             return finish(.failed(Problem(.outcomeUnknown, detail)))
         }
         if let id = content.write?.id { head?.identifyError(by: id) }
-        let event = Event.part(head: head, length: length, body: report.body, isLast: isLast)
+        let event = Event.part(head: head, length: length, body: body, isLast: isLast)
         if head?.status == 503 {
             avoidReplica()
             if isUncertain || isLast && client.now - startedAt < Self.quickRejection {
@@ -334,9 +409,6 @@ final class RelayCall {
         }
         if isLast { return finish(event) }
         handler?(event)
-        if case .failure(let error)? = report.end, handler != nil {
-            fail(error.reason, mayHaveExecuted: true)
-        }
     }
 
     // MARK: Liveness
@@ -358,14 +430,11 @@ final class RelayCall {
     func checkTimeouts() {
         guard handler != nil else { return }
         guard let node else { return beginRound() }
-        // A frozen or vanished node does not close its connections. Where gossip never works, its verdict
-        // means nothing.
-        if client.selector.gossipState(of: node) == .alive { wasAlive = true }
-        let state = wasAlive ? client.selector.gossipState(of: node) : .alive
         let isOverdue = !hasHead && !waits && client.now - sentAt > Self.quickRejection
         let isLate: Bool = isOverdue && !untried.isEmpty && failoverAt <= client.now
         if isLate { failoverAt = .never }
-        if isLate || state == .dead || state == .suspect && isOverdue || !hasHead && deadline <= client.now {
+        let hasVanished: Bool = client.selector.hasVanished(node, wasAlive: &wasAlive, isOverdue: isOverdue)
+        if isLate || hasVanished || !hasHead && deadline <= client.now {
             fail("it does not respond", mayHaveExecuted: attempt?.call.isSent == true)
         }
     }

@@ -19,6 +19,8 @@ final class RelayClient: EnvironmentAccess {
     private static let minTransfers: Int = 512
     private static let heartbeatInterval: Instant.TimeAmount = .seconds(1)
     private static let cancellationTimeout: Instant.TimeAmount = .seconds(10)
+    /// The last key is that of pings. No Raft group uses the relay's channel.
+    private static let frameTemplateKey: UInt64 = RequestTemplate.keyCount - 2
     /// The uploads of a restore, leader transfers and backups.
     private static let unloggedPaths: [StaticString] = ["/ns/", "/leader", "/snapshots"]
 
@@ -37,7 +39,8 @@ final class RelayClient: EnvironmentAccess {
     private var transferMemory: Reservation = Reservation()
     private let descriptorLimit = ProcessLimits.raiseDescriptorLimit(0)
     private let processID = Entropy.seed()
-    private var template: (keyringVersion: Int, value: RequestTemplate)?
+    private var templates: (keyringVersion: Int, request: RequestTemplate, frame: RequestTemplate)?
+    private var commandCount: Int = 0
     private var lastNumber: UInt64 = 0
     private var calls: [UInt64: RelayCall] = [:]
     /// The calls whose responses have not begun. The others need a check only when a node's state changes.
@@ -78,7 +81,7 @@ final class RelayClient: EnvironmentAccess {
             replicas: host.loops.all.count)
         let limit: Int = peers.transferCount >= Self.minTransfers ? min(maxTransfers, free) : maxCalls
         return rations.calls.hasRoom(for: owner, isLongLived: isLongLived, limit: limit)
-            || !isLongLived && calls.count < limit && isLeaseTraffic()
+            || !isLongLived && callCount < limit && isLeaseTraffic()
     }
 
     private var maxTransfers: Int {
@@ -92,14 +95,24 @@ final class RelayClient: EnvironmentAccess {
     }
 
     func owner(of handle: RequestHandle, in group: String) -> FlowKey {
+        owner(of: handle, inNamespace: Namespace.split(group).namespace)
+    }
+
+    func owner(of handle: RequestHandle, inNamespace namespace: String) -> FlowKey {
         let user: String? = permissions.user(on: handle)
         return FlowKey(
-            namespace: Namespace.split(group).namespace,
+            namespace: namespace,
             source: user.map(RateLimitKey.user) ?? .address(transport.connectionInfo(of: handle).address)
         )
     }
 
-    var callCount: Int { calls.count }
+    var callCount: Int { calls.count + commandCount }
+
+    /// Counts commands in frames as calls.
+    func countCommands(_ change: Int, for owner: FlowKey) {
+        commandCount += change
+        rations.calls.add(change, for: owner)
+    }
 
     /// Returns the ID for a client's write. Nil for a request that no log records, and while some replicas
     /// may be of a release that assigns its own IDs.
@@ -195,19 +208,33 @@ final class RelayClient: EnvironmentAccess {
         if content != nil { callsByNode[node, default: 0] += 1 }
         defer { countTransfers() }
         return peers.start(
-            currentTemplate(), body: message.encode(), to: node, as: trafficClass,
+            currentTemplates().request, body: message.encode(), to: node, as: trafficClass,
             content == nil ? Self.noticeDelivery : .parts, handler: handler)
     }
 
-    private func currentTemplate() -> RequestTemplate {
+    func send(_ frame: CommandFrame, handler: @escaping (CallReport) -> Void) -> PeerCall {
+        defer { countTransfers() }
+        return peers.start(
+            currentTemplates().frame, body: frame.encode(), to: frame.header.recipient, as: .relay, .parts,
+            handler: handler)
+    }
+
+    func endFrame(_ call: PeerCall) {
+        peers.cancel(call)
+        countTransfers()
+    }
+
+    private func currentTemplates() -> (request: RequestTemplate, frame: RequestTemplate) {
         let keyring: PeerKeyring = gate.keyring
         let version: Int = keyring.version
-        if let template, template.keyringVersion == version { return template.value }
+        if let templates, templates.keyringVersion == version { return (templates.request, templates.frame) }
         let headers: [String] =
             ["Content-Type: application/octet-stream"] + keyring.headers.map { "\($0.name): \($0.value)" }
-        let value: RequestTemplate = RequestTemplate(key: 0, url: RelayMessage.path, headers: headers)
-        template = (version, value)
-        return value
+        let request: RequestTemplate = RequestTemplate(key: 0, url: RelayMessage.path, headers: headers)
+        let frame: RequestTemplate = RequestTemplate(
+            key: Self.frameTemplateKey, url: CommandFrame.path, headers: headers)
+        templates = (version, request, frame)
+        return (request, frame)
     }
 
     /// The node may have a new address.

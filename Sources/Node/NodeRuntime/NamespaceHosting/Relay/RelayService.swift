@@ -32,6 +32,9 @@ final class RelayService: EnvironmentAccess {
     private var paused: Set<RequestHandle> = []
     private var queued: Set<RequestHandle> = []
     private var nextCheck = Instant.never
+    private let commands: CommandRelay
+    /// Routes a request again whose shard is gone, given the name of its namespace.
+    var onDivided: (Request, String, RequestHandle) -> Void = { _, _, _ in }
 
     init(client: RelayClient, scheduler: CallScheduler, rateLimits: RequestAccounts) {
         environment = client.environment
@@ -39,16 +42,30 @@ final class RelayService: EnvironmentAccess {
         self.scheduler = scheduler
         self.rateLimits = rateLimits
         transport = client.transport
+        commands = CommandRelay(client: client)
+        commands.addRouteHeaders = { [unowned self] in addRouteHeaders(to: &$0, for: $1) }
+        commands.onUnfinished = { [unowned self] in
+            forward($0.request, to: $0.target.entry, on: $0.handle, after: $1)
+        }
         rations.merges.wake = { [weak self] in self?.pause(RequestHandle(rawValue: $0)) }
     }
 
     var rations: RelayRations { client.rations }
-    var isIdle: Bool { work.isEmpty }
+    var isIdle: Bool { work.isEmpty && commands.isIdle }
 
     // MARK: Requests
 
-    func forward(_ request: Request, to namespace: Namespace, on handle: RequestHandle) {
-        add(ForwardedRequest(request, to: namespace, on: handle, service: self), on: handle).start()
+    func forward(
+        _ request: Request, to namespace: Namespace, on handle: RequestHandle,
+        after first: RelayCall.FirstAttempt? = nil
+    ) {
+        add(ForwardedRequest(request, to: namespace, on: handle, after: first, service: self), on: handle)
+            .start()
+    }
+
+    /// Relays a request for one key of a carried shard, as a command if it is plain enough.
+    func send(_ request: Request, to target: ShardTarget, on handle: RequestHandle) {
+        if !commands.add(request, to: target, on: handle) { forward(request, to: target.entry, on: handle) }
     }
 
     func merge(_ merger: any ShardMerger, for request: Request, shards: [Namespace], on handle: RequestHandle)
@@ -73,6 +90,11 @@ final class RelayService: EnvironmentAccess {
 
     func pause(_ handle: RequestHandle) { paused.insert(handle) }
     func finish(_ handle: RequestHandle) { work[handle] = nil }
+
+    func addRouteHeaders(to response: inout Response, for entry: Namespace) {
+        guard entry.sharding.count == 1, entry.isReady else { return }
+        response.setField(HTTPAPI.replicasHeader, memberList.baseURLs(of: entry).joined(separator: ", "))
+    }
 
     func respond(_ response: Response, on handle: RequestHandle) {
         finish(handle)
@@ -100,7 +122,7 @@ final class RelayService: EnvironmentAccess {
 
     // MARK: Event loop
 
-    var deadline: Instant { paused.isEmpty ? nextCheck : .zero }
+    var deadline: Instant { paused.isEmpty ? min(nextCheck, commands.deadline) : .zero }
 
     func requestClosed(_ handle: RequestHandle) {
         if !work.isEmpty { work.removeValue(forKey: handle)?.clientClosed() }
@@ -121,6 +143,7 @@ final class RelayService: EnvironmentAccess {
 
     func finishTurn() {
         guard deadline != .never else { return }
+        commands.finishTurn()
         if !paused.isEmpty {
             let handles = paused
             paused = []

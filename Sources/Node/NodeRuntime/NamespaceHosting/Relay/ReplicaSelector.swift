@@ -13,6 +13,8 @@ final class ReplicaSelector: EnvironmentAccess {
         case leader, nearest
         /// The same replica for as long as it works, which a client that downloads a backup depends on.
         case stable
+        /// The nearest too, but the nodes without a replica take turns, so that all replicas get as many.
+        case spread
     }
 
     private struct Route: Hashable { let group: GroupID, node: NodeID }
@@ -55,7 +57,8 @@ final class ReplicaSelector: EnvironmentAccess {
         let replicas: [ReplicaAssignment] = namespace.replicas
         let localID: NodeID = memberList.localID
         let leader: NodeID? = preference == .leader ? leader(of: namespace) : nil
-        let first: Int = Int((localID.rawValue &+ namespace.group.rawValue) % UInt64(max(1, replicas.count)))
+        let position: UInt64 = preference == .spread ? position(outside: replicas) : localID.rawValue
+        let first: Int = Int((position &+ namespace.group.rawValue) % UInt64(max(1, replicas.count)))
         var ranked: [(rank: (Int, Int, Int, Int, Int), node: NodeID)] = []
         for (index, replica) in replicas.enumerated() where !root.isPartitioned(from: replica.node) {
             let isLocal: Bool = replica.node == localID
@@ -74,6 +77,12 @@ final class ReplicaSelector: EnvironmentAccess {
         return ranked.sorted { $0.rank < $1.rank }.map(\.node)
     }
 
+    private func position(outside replicas: [ReplicaAssignment]) -> UInt64 {
+        let localID: NodeID = memberList.localID
+        let earlier: Int = memberList.members.count { $0.id < localID }
+        return UInt64(clamping: earlier - replicas.count { $0.node < localID })
+    }
+
     var isLocalNodeSlow: Bool { ranking.outliers.contains(memberList.localID) }
 
     func avoid(_ node: NodeID, for group: GroupID) {
@@ -85,6 +94,14 @@ final class ReplicaSelector: EnvironmentAccess {
     func gossipState(of node: NodeID) -> MemberState {
         node == memberList.localID
             ? .alive : datagrams.membership.state(of: node) ?? .dead
+    }
+
+    /// Whether gossip has given up a node during an attempt. A frozen or vanished node does not close its
+    /// connections. Where gossip never works, its verdict means nothing.
+    func hasVanished(_ node: NodeID, wasAlive: inout Bool, isOverdue: Bool) -> Bool {
+        let state: MemberState = gossipState(of: node)
+        if state == .alive { wasAlive = true }
+        return wasAlive && (state == .dead || state == .suspect && isOverdue)
     }
 
     /// Gossip also reaches a node through others, so it does not reveal a broken link.

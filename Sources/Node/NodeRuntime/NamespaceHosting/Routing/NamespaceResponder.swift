@@ -89,15 +89,16 @@ struct NamespaceResponder {
         guard admits(pending) else { return }
         let ticket: Ticket = begin(pending)
         if transport.origin(of: pending.handle) == nil { ticket.metering = metering }
+        let namespace: String = pending.baseName ?? Namespace.split(pending.name).namespace
         // Streams may never end, so only room for a short request is worth waiting for.
         let room: Requirement = Requirement(on: relay) { [relay] in
-            relay.hasRoom(for: relay.owner(of: pending.handle, in: pending.name), isLongLived: false)
+            relay.hasRoom(for: relay.owner(of: pending.handle, inNamespace: namespace), isLongLived: false)
         }
         let isRelayed: Bool = metering != .denialsOnly
         root.replica.admission.admit(
             UnroutedCall(
                 request: pending.request, handle: pending.handle, ticket: ticket, api: responder.api,
-                relayedNamespace: Namespace.split(pending.name).namespace,
+                relayedNamespace: namespace,
                 relayRequirement: isRelayed ? room : nil, proceed: proceed), from: frontend)
     }
 
@@ -121,7 +122,9 @@ struct NamespaceResponder {
             startedAt: root.now)
         ticket.metering = .unmetered
         if !root.replica.admission.access.isEnabled { ticket.keepHead(of: pending.request) }
-        ticket.namespace = String(decoding: pending.name.utf8.prefix(Self.maxNameLength), as: UTF8.self)
+        ticket.namespace =
+            pending.name.utf8.count <= Self.maxNameLength
+            ? pending.name : String(decoding: pending.name.utf8.prefix(Self.maxNameLength), as: UTF8.self)
         responder.inFlight.begin(ticket, on: pending.handle)
         return ticket
     }

@@ -27,6 +27,9 @@ final class NamespaceRouter: EnvironmentAccess {
     private var parked: ParkedRequests = ParkedRequests()
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
+    /// How the last request in each connection slot has found its shard, in case it comes back.
+    private var choices: [ShardChoice?] = []
+    private var keyRoutes: KeyRoutes = KeyRoutes()
 
     init(
         root: RootReplica, transport: HTTPTransport, host: NamespaceHost, relay: RelayService,
@@ -38,6 +41,7 @@ final class NamespaceRouter: EnvironmentAccess {
         self.host = host
         self.relay = relay
         self.responder = responder
+        relay.onDivided = { [unowned self] in chooseAgain($0, in: $1, on: $2) }
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
@@ -72,6 +76,7 @@ final class NamespaceRouter: EnvironmentAccess {
         if RestorePlan.isRoute(path.rest) { return root.route(original, on: handle) }
         var request = original
         request.path = Array(path.rest)
+        if path.shard == nil, servesKeyAtOnce(request, in: path.name, on: handle) { return }
         if let moved = responder.api.movingBodyParameters(of: request) { request = moved }
         var name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
         if let shard = path.shard { name += "." + String(decoding: shard, as: UTF8.self) }
@@ -79,6 +84,68 @@ final class NamespaceRouter: EnvironmentAccess {
         let isDefault = name == Namespace.defaultName && !request.hasPathPrefix("/peer/")
         if scope == .cluster || isDefault { return root.route(request, on: handle) }
         serveOrPark(NamespaceRequest(request, on: handle, name: name, scope: scope))
+    }
+
+    /// A shortcut for ``serve(_:)``. Returns false unless the request is for one key and meets no obstacle.
+    private func servesKeyAtOnce(_ request: Request, in name: ArraySlice<UInt8>, on handle: RequestHandle)
+        -> Bool
+    {
+        guard
+            let (choice, target) = keyRoutes.route(
+                request, in: name, of: host.catalogue, localID: memberList.localID, api: responder.api),
+            nodeProblem == nil, root.freshness.isUsable, !target.isMoving || !hasLeft(target)
+        else { return false }
+        if let replica = host.loops[target.group], replica.status.servesRequests {
+            let version: UInt64 = root.accessVersion
+            guard replica.status.isReady(accessVersion: version), !replica.status.isLeftBehind,
+                replica.status.shards.serves(target.address), !relay.client.selector.isLocalNodeSlow,
+                replica.loop.hasRoom(forPeer: false, bytes: request.body.count)
+            else { return false }
+            record(choice, on: handle)
+            let route: RoutedRequest.Route = RoutedRequest.Route(
+                name: target.entry.name, shard: target.address, scope: .namespace, isRelayed: false,
+                accessVersion: version, deadline: nil)
+            pass(request, to: replica, on: handle, route)
+            return true
+        }
+        guard target.takesCommands, !responder.api.prefersRedirect(request) else { return false }
+        record(choice, on: handle)
+        let pending: NamespaceRequest = NamespaceRequest(
+            request, on: handle, name: target.entry.name, scope: .namespace)
+        pending.baseName = target.baseName
+        responder.admitForRelay(pending) { [relay] in relay.send($0, to: target, on: handle) }
+        return true
+    }
+
+    private func hasLeft(_ target: ShardTarget) -> Bool {
+        host.location(of: target.entry).residence.epoch != target.entry.residence.epoch
+    }
+
+    private func record(_ choice: ShardChoice?, on handle: RequestHandle) {
+        while choices.count <= handle.slot { choices.append(nil) }
+        choices[Int(handle.slot)] = choice
+    }
+
+    private func choice(on handle: RequestHandle) -> ShardChoice? {
+        handle.slot < choices.count ? choices[Int(handle.slot)] : nil
+    }
+
+    /// Routes a request that its replica has returned.
+    func takeBack(_ routed: RoutedRequest, _ route: RoutedRequest.Route) {
+        let pending: NamespaceRequest = NamespaceRequest(routed, route)
+        pending.choice = choice(on: routed.handle)
+        serveOrPark(pending)
+    }
+
+    /// Routes a request that was being relayed when its namespace was divided.
+    private func chooseAgain(_ request: Request, in namespace: String, on handle: RequestHandle) {
+        let name: String = choice(on: handle)?.name ?? namespace
+        serveOrPark(NamespaceRequest(request, on: handle, name: name, scope: .namespace))
+    }
+
+    func catalogueChanged() {
+        keyRoutes = KeyRoutes()
+        retrySoon()
     }
 
     var deadline: Instant { parked.deadline { host.loops[$0]?.status.isReady(accessVersion: $1) ?? true } }
@@ -101,8 +168,18 @@ final class NamespaceRouter: EnvironmentAccess {
         guard root.freshness.isUsable || pending.scope == .replica else {
             return expire(pending, "is not served until \(configuration.name) has caught up after its start")
         }
-        guard let entry = host.catalogue[pending.name] ?? firstShard(of: pending) else {
-            return serveUnknown(pending)
+        let found: Namespace? = host.catalogue[pending.name] ?? firstShard(of: pending)
+        // After a division, a shard of the same name has other keys.
+        if let choice = pending.choice, found?.sharding.count != choice.shardCount,
+            let first = host.firstShard(beside: choice.name), first.sharding.count != choice.shardCount
+        {
+            guard pending.relayedTo == nil else { return rejectAsMoved(pending) }
+            (pending.name, pending.hasShard, pending.choice) = (choice.name, false, nil)
+            return serve(pending)
+        }
+        guard let entry = found else { return serveUnknown(pending) }
+        if pending.choice == nil {
+            pending.choice = ShardChoice(name: pending.name, shardCount: entry.sharding.count)
         }
         if entry.sharding.count > 1, !pending.hasShard { return chooseShard(for: pending, entry.sharding) }
         let namespace: Namespace = host.location(of: entry, relayedTo: pending.relayedTo)
@@ -161,6 +238,7 @@ final class NamespaceRouter: EnvironmentAccess {
         guard replica.loop.hasRoom(forPeer: false, bytes: pending.request.body.count) else {
             return expire(pending, "has too many large requests waiting for its event loop")
         }
+        record(pending.choice, on: pending.handle)
         pass(pending.request, to: replica, on: pending.handle, pending.route(to: shard))
         return .finished
     }
@@ -189,6 +267,7 @@ final class NamespaceRouter: EnvironmentAccess {
             }
             responder.redirect(pending, to: urls)
         } else {
+            record(pending.choice, on: pending.handle)
             responder.admitForRelay(pending) { [relay] request in
                 relay.forward(request, to: namespace, on: pending.handle)
             }

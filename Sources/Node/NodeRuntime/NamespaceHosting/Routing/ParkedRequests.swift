@@ -12,6 +12,10 @@ final class NamespaceRequest {
     var name: String
     let handle: RequestHandle, scope: RouteScope
     var hasShard = false
+    /// Set once the namespace has been found.
+    var choice: ShardChoice?
+    /// The name of the whole namespace, if it is known without parsing ``name``.
+    var baseName: String?
     /// The group that another node has relayed the request to. Such a request is never relayed again.
     var relayedTo: GroupID?
     /// The version of the permissions that the replica must have.

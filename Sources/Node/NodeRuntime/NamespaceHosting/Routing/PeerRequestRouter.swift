@@ -46,6 +46,7 @@ final class PeerRequestRouter: EnvironmentAccess {
             return route(request, group: UInt64(group).map { GroupID($0) }, on: handle)
         }
         if request.path.elementsEqual(RelayMessage.path.utf8) { return routeRelayed(request, on: handle) }
+        if request.isCommandFrame { return routeFrame(request, on: handle) }
         root.route(request, on: handle)
     }
 
@@ -67,16 +68,42 @@ final class PeerRequestRouter: EnvironmentAccess {
             handle, .namespaceUnavailable, "this node has no replica of the Raft group")
     }
 
-    private func routeRelayed(_ request: Request, on handle: RequestHandle) {
-        // The message names the client's certificate, so it must come from a node.
+    /// A relayed request names its client's certificate or user, so it must come from a node.
+    private func admitsRelay(_ request: Request, on handle: RequestHandle) -> Bool {
+        let connection: ConnectionInfo = transport.connectionInfo(of: handle)
         guard
             transport.isLocal(handle)
-                || gate.rejection(of: request, from: transport.connectionInfo(of: handle)) == nil
-                    && gate.admitsRelay(request, from: transport.connectionInfo(of: handle))
-        else { return responder.rejectUnprovenPeer(on: handle) }
-        if let level = request.peerLevel, OlderPeers.includes(level) {
-            return responder.rejectPeer(handle, .upgradeUnfinished, OlderPeers.upgradeStep)
+                || gate.rejection(of: request, from: connection) == nil
+                    && gate.admitsRelay(request, from: connection)
+        else {
+            responder.rejectUnprovenPeer(on: handle)
+            return false
         }
+        guard let level = request.peerLevel, OlderPeers.includes(level) else { return true }
+        responder.rejectPeer(handle, .upgradeUnfinished, OlderPeers.upgradeStep)
+        return false
+    }
+
+    private func routeFrame(_ request: Request, on handle: RequestHandle) {
+        guard admitsRelay(request, on: handle) else { return }
+        guard request.method == .post, let header = CommandFrame.header(of: request.body) else {
+            return responder.rejectPeer(handle, .badRequest, "the body is not a frame of commands")
+        }
+        guard header.cluster == memberList.cluster, header.recipient == memberList.localID else {
+            return responder.rejectPeer(handle, .misdirectedHost, "the request is for another node")
+        }
+        guard let replica = host.loops[header.group], replica.status.servesRequests,
+            !replica.status.isLeftBehind, clients.nodeProblem == nil, root.freshness.isUsable
+        else { return responder.rejectPeer(handle, .namespaceUnavailable, "it has no replica that serves") }
+        // The replica may not know yet of a revocation that this node has applied.
+        guard header.accessVersion == root.accessVersion,
+            replica.loop.hasRoom(forPeer: false, bytes: request.body.count)
+        else { return transport.respond(to: handle, CommandFrame.refusal) }
+        clients.pass(request, to: replica, on: handle, nil)
+    }
+
+    private func routeRelayed(_ request: Request, on handle: RequestHandle) {
+        guard admitsRelay(request, on: handle) else { return }
         guard request.method == .post, let message = try? RelayMessage(decoding: request.body) else {
             return responder.rejectPeer(
                 handle, .badRequest, "the body is not a relayed request")
