@@ -101,7 +101,7 @@ final class NamespaceComponents {
                 unowned router, unowned controller, unowned sizeLimits, unowned backups, unowned balancer
             ] in
             balancer.catalogueChanged()
-            router.retrySoon()
+            router.catalogueChanged()
             controller.catalogueChanged()
             sizeLimits.catalogueChanged()
             backups.catalogueChanged()
@@ -167,7 +167,7 @@ final class NamespaceComponents {
         case .returned(let routed):
             guard http.isWaiting(routed.handle) else { return }
             if let route = routed.route {
-                router.serveOrPark(NamespaceRequest(routed, route))
+                router.takeBack(routed, route)
             } else {
                 peerRouter.route(routed.request, group: routed.group, on: routed.handle)
             }

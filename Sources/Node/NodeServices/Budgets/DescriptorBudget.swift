@@ -104,7 +104,7 @@ package func makeServer(
         reserve: .init(slots: DescriptorBudget.peerConnections) {
             if isPlanted(.peersHaveNoPlaces) { return false }
             // A relayed request stands for a client.
-            return $0.hasPathPrefix("/peer/") && !$0.path.elementsEqual(RelayMessage.path.utf8)
+            return $0.hasPathPrefix("/peer/") && !$0.path.starts(with: RelayMessage.path.utf8)
         },
         name: "parley/\(parleyVersion)", buffers: buffers, handshakes: handshakes, admission: admission.admit)
     server.limitReceiveBuffers(to: configuration.receiveBuffer)

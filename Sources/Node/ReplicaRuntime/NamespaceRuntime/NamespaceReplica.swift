@@ -191,6 +191,9 @@ package final class NamespaceReplica: EnvironmentAccess {
         return shard.map { carried.wake($0) } ?? own
     }
 
+    /// The same for input that needs no whole turn of the shard. Returns false if it is not carried here.
+    func touch(_ shard: ShardID, _ body: (HostedShard) -> Void) -> Bool { carried.touch(shard, body) }
+
     /// Gives each shard a turn too.
     package func wakeAll() {
         wake()

@@ -58,6 +58,18 @@ package final class CommandSubmitter: EnvironmentAccess {
         propose(write)
     }
 
+    /// Proposes a write that another node has relayed as a command.
+    func submit(
+        _ command: KeyCommand, token: UInt64, id: RequestID, stamp: WriteStamp, by caller: ResolvedPrincipal?
+    ) {
+        var write: Write = Write(
+            token: token, requestID: id, operation: command.operation, deadline: now + command.timeout,
+            idempotencyKey: command.idempotencyKey)
+        write.stamp = stamp
+        if let caller { write.principal = caller.text }
+        propose(write)
+    }
+
     private func propose(_ write: consuming Write) {
         write.address = core.shard
         let keys: Int = Self.scannedKeys(of: write.operation, in: &core.borrowedKeyspace)

@@ -101,12 +101,7 @@ extension HTTPAPI {
         let isModified = hasChanged(row, query, keyspace: keyspace)
         if !isModified && canWait { return .wait }
         let revision = query.revision ?? keyspace.revision
-        guard let row else {
-            let missing = Problem(.keyNotFound, "there is no key '\(readable(query.key))'")
-                .with("key", .bytes(query.key))
-            let problem: Problem = suggestingList(missing, forMissing: query.key)
-            return .response(self.problem(problem, traits: traits, context: context))
-        }
+        guard let row else { return .response(render(missing: query.key, traits: traits, context: context)) }
         if !isModified {
             var response = HTTP.Response(status: 304)
             addKeyHeaders(row, in: &response)
@@ -121,8 +116,9 @@ extension HTTPAPI {
         return .response(render(row, query, revision: revision, traits: traits, context: context))
     }
 
-    private func render(
-        _ row: Row, _ query: KeyQuery, revision: Revision, traits: RequestTraits, context: ResponseContext
+    func render(
+        _ row: some KeyVersion, _ query: KeyQuery, revision: Revision, traits: RequestTraits,
+        context: ResponseContext
     ) -> HTTP.Response {
         if query.meta {
             var response = json(revision: revision, traits: traits, context: context) { json in
@@ -154,7 +150,7 @@ extension HTTPAPI {
         return response
     }
 
-    private func addKeyHeaders(_ row: Row, in response: inout HTTP.Response) {
+    private func addKeyHeaders(_ row: some KeyVersion, in response: inout HTTP.Response) {
         response.addFields {
             $0.add("Cache-Control", "no-store")
             $0.add("ETag", row.modRevision.rawValue, isQuoted: true)

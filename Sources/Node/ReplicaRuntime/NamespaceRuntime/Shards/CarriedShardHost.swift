@@ -175,6 +175,15 @@ final class CarriedShardHost: EnvironmentAccess {
         return true
     }
 
+    /// Gives a shard input that needs no whole turn. Returns false if the group does not serve the shard.
+    func touch(_ id: ShardID, _ body: (HostedShard) -> Void) -> Bool {
+        guard let turn = serving[id] else { return false }
+        turn.touch(in: turnNumber)
+        body(turn.shard)
+        if !turn.isAwake, !turn.isQuiet { wake(turn) }
+        return true
+    }
+
     /// Wakes and returns the shard that may have state for a connection's request.
     func wakeOwner(of handle: RequestHandle) -> HostedShard? {
         guard handle.slot < owners.count, let turn = byNumber[owners[Int(handle.slot)]] else { return nil }

@@ -11,9 +11,13 @@ package final class HostedShard: EnvironmentAccess {
     package let environment: NodeEnvironment
     package let core: ReplicaCore
     /// The shard's entry in this node's copy of the catalogue.
-    package var entry: Namespace
+    package var entry: Namespace {
+        // A carrier's own store gets only requests about the group, which no move takes away.
+        didSet { if entry.isCarrier { components.base.responder.onMoved = nil } }
+    }
     let components: ShardComponents
     let mirror: AccessMirror
+    let commands: CommandHandler
     /// The requests that may become holds, by connection slot. A hold that outlives the shard's stay here
     /// needs its credentials.
     private var holdRequests: [UInt32: Request] = [:]
@@ -30,6 +34,9 @@ package final class HostedShard: EnvironmentAccess {
         mirror = AccessMirror(
             core: base.core, submitter: base.submitter, access: base.shared.access,
             passwords: base.shared.passwords, root: root, namespace: entry.baseName)
+        commands = CommandHandler(
+            core: base.core, admission: base.admission, submitter: base.submitter, responder: base.responder,
+            mirror: mirror, quorum: base.quorum, doctor: base.doctor)
         base.responder.onMoved = { [unowned self] in outlet.returnRequest($0, $1, self.entry) }
         components.handlers.onReleaseMoved = { [shard = entry.shardID] in root.send(.release($0, in: shard)) }
     }
