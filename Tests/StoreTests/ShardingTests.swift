@@ -10,6 +10,18 @@ import Testing
         #expect(Sharding { $0.count = 251 }.shard(of: Array(name.utf8)) == shard)
     }
 
+    /// Clients are written against these values, which WriteAClient.md lists.
+    @Test(arguments: [
+        ("ann", [16, 16, 16]), ("ann/apples", [19, 16, 19]), ("ann/apples/red", [34, 16, 19]),
+        ("/ann", [16, 27, 16]), ("größe", [24, 24, 24]),
+    ])
+    func `the hash matches the manual at each depth`(name: String, shards: [Int]) {
+        let found: [Int] = (0...2).map { depth in
+            Sharding { ($0.count, $0.depth) = (48, depth) }.shard(of: Array(name.utf8))
+        }
+        #expect(found == shards)
+    }
+
     @Test(arguments: [2, 3, 16, 48]) func `similar names spread evenly`(count: Int) {
         var sizes = [Int](repeating: 0, count: count)
         let sharding = Sharding { $0.count = count }

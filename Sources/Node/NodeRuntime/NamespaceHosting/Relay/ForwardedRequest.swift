@@ -62,11 +62,7 @@ final class ForwardedRequest: RelayedWork {
                 HoldDescriptor(encoded: $0)
             }
             head.removeField(HoldDescriptor.header)
-            if namespace.sharding.count == 1, namespace.isReady {
-                head.setField(
-                    HTTPAPI.replicasHeader, service.memberList.baseURLs(of: namespace).joined(separator: ", ")
-                )
-            }
+            service.addRouteHeaders(to: &head, for: namespace)
             if isLast {
                 head.body = body
                 return service.respond(head, on: handle)
