@@ -41,7 +41,8 @@ struct BenchCommand: ParsableCommand {
               parley bench --etcd --endpoints http://127.0.0.1:2379
 
             The token comes from the environment: PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE. To measure a \
-            namespace, give URLs such as http://n4:7071/ns/orders; those of its replicas save a hop.
+            namespace, give URLs such as http://n4:7071/ns/orders. Each connection then goes to a \
+            replica, and uses the keys of that node's shards; --routing off measures the relay instead.
             """)
 
     @Argument(help: ArgumentHelp("The operations to measure. (default: all)", valueName: "operation"))
@@ -64,6 +65,11 @@ struct BenchCommand: ParsableCommand {
             help: ArgumentHelp(
                 "The process IDs of local servers whose CPU time is measured.", valueName: "pid,…"))
         var pids: String?
+        @Option(
+            help: ArgumentHelp(
+                "Which replicas of a namespace get requests directly: auto, advertised or off. "
+                    + "Environment: PARLEY_ROUTING. (default: auto)", valueName: "mode"))
+        var routing: String?
     }
 
     struct Load: ParsableArguments {
@@ -104,20 +110,16 @@ struct BenchCommand: ParsableCommand {
     }
 
     func run() throws {
-        let poller = try withSystemErrors("cannot create a poller") { () throws(SystemError) in
-            try Poller(batch: 1024)
-        }
-        var run = BenchRun(
-            targets: try targets(.process), connections: load.connections,
-            requestTimeout: load.timeout.span, pids: try Self.parsePIDs(target.pids), poller: poller)
-        try run.connect()
         let workload = workload
+        let configured: [BenchTarget] = try targets(.process)
+        let routes: BenchRoutes? = try routes(for: workload, at: configured.map(\.endpoint), .process)
+        var run: BenchRun = try connect(to: try routes?.endpoints.map { try BenchTarget($0) } ?? configured)
         if !load.noLoad { _ = try run.complete(LoadScript(workload)) }
         var results: [BenchResult] = []
         for operation in operations.isEmpty ? BenchOperation.allCases : operations {
             let result = run.measure(
-                OperationScript(operation, workload), rate: load.rate, warmUp: load.warmUp.span,
-                duration: load.duration.span)
+                OperationScript(operation, workload, routes: routes), rate: load.rate,
+                warmUp: load.warmUp.span, duration: load.duration.span)
             if json { Terminal.write(result.json + [10]) }
             results.append(result)
         }
@@ -129,6 +131,33 @@ struct BenchCommand: ParsableCommand {
                 "no \(failed.operation) request succeeded: \(failed.firstError ?? "no response")"
             )
         }
+    }
+
+    private func connect(to targets: [BenchTarget]) throws -> BenchRun {
+        let poller = try withSystemErrors("cannot create a poller") { () throws(SystemError) in
+            try Poller(batch: 1024)
+        }
+        var run = BenchRun(
+            targets: targets, connections: load.connections, requestTimeout: load.timeout.span,
+            pids: try Self.parsePIDs(target.pids), poller: poller)
+        try run.connect()
+        return run
+    }
+
+    /// Returns nil if all endpoints get all keys.
+    private func routes(for workload: Workload, at endpoints: [Endpoint], _ environment: Environment)
+        throws(CommandFailure) -> BenchRoutes?
+    {
+        guard let mode = RoutingMode(rawValue: target.routing ?? environment["PARLEY_ROUTING"] ?? "auto")
+        else {
+            throw .usage("--routing and PARLEY_ROUTING must be auto, advertised or off")
+        }
+        guard !target.etcd,
+            let routes = BenchRoutes(
+                endpoints, workload, mode: mode, hasCertificate: environment["PARLEY_CLIENT_CERT"] != nil)
+        else { return nil }
+        var transport: CurlTransport = CurlTransport()
+        return routes.discover(using: &transport) ? routes : nil
     }
 
     private func printResults(_ results: [BenchResult]) {

@@ -8,6 +8,7 @@ import Text
 
 /// A server to send requests to.
 struct BenchTarget {
+    let endpoint: Endpoint
     /// The socket address, as `host:port`.
     var address: String
     /// The value of the `Host` header, followed by the `Authorization` header if there is a token.
@@ -26,6 +27,7 @@ struct BenchTarget {
     var bodyLimit = 0
 
     init(_ endpoint: Endpoint, _ environment: Environment = .process) throws(CommandFailure) {
+        self.endpoint = endpoint
         let node = endpoint.with(namespace: nil).url
         basePath = Array(endpoint.url.utf8.dropFirst(node.utf8.count))
         guard let url = URLParts(node), url.path.isEmpty else {

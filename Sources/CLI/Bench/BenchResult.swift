@@ -15,6 +15,8 @@ struct BenchResult {
     /// The latencies of successful requests, in nanoseconds.
     var latency = LatencyHistogram()
     var failed = 0
+    /// The number of successful requests that a node without a replica relayed.
+    var relayed: Int = 0
     /// The number of scheduled requests that were never sent (fixed rate only).
     var unsent = 0
     var firstError: String?
@@ -55,6 +57,7 @@ struct BenchResult {
         writer.field("seconds", Double(elapsed.milliseconds) / 1000)
         writer.field("requests", latency.count)
         writer.field("failed", failed)
+        if relayed > 0 { writer.field("relayed", relayed) }
         if unsent > 0 { writer.field("unsent", unsent) }
         writer.field("requests_per_second", rounded(requestsPerSecond))
         for (name, value) in quantiles { writer.field("\(name)_us", rounded(Double(value) / 1000)) }

@@ -208,6 +208,7 @@ struct BenchRun: ~Copyable {
             case .succeeded:
                 if isInWindow(startedAt: startedAt, at: now) {
                     result.latency.record(UInt64(max(0, (now - startedAt).nanoseconds)))
+                    if connection.parser.isRelayed { result.relayed += 1 }
                 }
             }
             connection.startedAt = nil

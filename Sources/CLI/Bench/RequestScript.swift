@@ -27,15 +27,23 @@ extension RequestScript {
 final class OperationScript: RequestScript {
     private let operation: BenchOperation
     private var workload: Workload
+    private let routes: BenchRoutes?
 
-    init(_ operation: BenchOperation, _ workload: Workload) {
-        (self.operation, self.workload) = (operation, workload)
+    init(_ operation: BenchOperation, _ workload: Workload, routes: BenchRoutes? = nil) {
+        (self.operation, self.workload, self.routes) = (operation, workload, routes)
     }
 
     var name: String { operation.rawValue }
 
     func start(on connection: BenchConnection, number: Int) {
-        workload.append(operation, target: connection.target, to: &connection.output)
+        workload.append(operation, target: connection.target, routes: routes, to: &connection.output)
+    }
+
+    func handleResponse(on connection: BenchConnection, number: Int) -> ScriptOutcome {
+        if let routes, connection.parser.isRelayed {
+            routes.learn(from: connection.target.endpoint, header: connection.parser.header)
+        }
+        return .succeeded
     }
 }
 

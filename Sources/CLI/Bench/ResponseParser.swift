@@ -27,6 +27,8 @@ struct ResponseParser {
     /// The part of the head, chunk size line or trailer line received so far.
     private var line: [UInt8] = []
     private(set) var status = 0
+    /// Whether the last response came through a node without a replica.
+    private(set) var isRelayed: Bool = false
     private var closes = false
     private var head: [UInt8] = []
     /// How many bytes of a body are kept.
@@ -107,6 +109,7 @@ struct ResponseParser {
         // A 1xx response is interim; the final one follows.
         guard code >= 200 else { return nil }
         status = code
+        isRelayed = false
         closes = first[first.startIndex + 7] == UInt8(ascii: "0")
         var length: Int?
         var isChunked = false
@@ -118,6 +121,8 @@ struct ResponseParser {
                 isChunked = lowercased(value) == Array("chunked".utf8)
             } else if let value = self.value(of: "connection", in: field) {
                 closes = lowercased(value) == Array("close".utf8)
+            } else if self.value(of: "parley-replicas", in: field) != nil {
+                isRelayed = true
             }
         }
         switch (isChunked, length) {

@@ -51,11 +51,7 @@ struct Workload {
         func encode(_ bytes: [UInt8]) -> [UInt8] {
             Array((dialect == .etcd ? Base64.text(bytes) : percentEncoded(bytes)).utf8)
         }
-        keyTexts = (0..<keys).map { index in
-            let digits = String(index)
-            return encode(
-                Array((prefix + String(repeating: "0", count: max(0, 8 - digits.count)) + digits).utf8))
-        }
+        keyTexts = (0..<keys).map { encode(Self.name(ofKey: $0, prefix: prefix)) }
         // Values are random letters, which compress poorly, so that network or disk compression can't make
         // the results look better.
         let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
@@ -67,9 +63,19 @@ struct Workload {
         self.generator = generator
     }
 
+    func name(ofKey key: Int) -> [UInt8] { Self.name(ofKey: key, prefix: prefix) }
+
+    private static func name(ofKey key: Int, prefix: String) -> [UInt8] {
+        let digits: String = String(key)
+        return Array((prefix + String(repeating: "0", count: max(0, 8 - digits.count)) + digits).utf8)
+    }
+
     /// Appends a request of this kind to `bytes`.
-    mutating func append(_ operation: BenchOperation, target: BenchTarget, to bytes: inout [UInt8]) {
-        let key = Int(generator.next(below: UInt64(keys)))
+    mutating func append(
+        _ operation: BenchOperation, target: BenchTarget, routes: BenchRoutes? = nil, to bytes: inout [UInt8]
+    ) {
+        let key: Int =
+            routes?.key(at: target.endpoint, using: &generator) ?? Int(generator.next(below: UInt64(keys)))
         switch operation {
         case .put: appendPut(key, target: target, to: &bytes)
         case .get: appendGet(key, stale: false, target: target, to: &bytes)

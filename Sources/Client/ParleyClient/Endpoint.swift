@@ -27,6 +27,13 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
         self.url = url
     }
 
+    private init(validURL: String) { url = validURL }
+
+    /// Returns a node's endpoint for a namespace, without parsing the URL again.
+    package func appending(_ namespace: NamespaceAddress) -> Endpoint {
+        Endpoint(validURL: url + namespace.path).with(credentialsOf: self)
+    }
+
     /// Returns a copy with this token.
     public func with(token: String?) -> Endpoint {
         var copy = self

@@ -18,6 +18,8 @@ extension AsyncParley {
         public var identityFile: String?
         /// The binding to log in with, if the JWT matches several.
         public var binding: String?
+        /// Which replicas of a namespace get requests directly, instead of through a relay.
+        public var routing: RoutingMode = .auto
         /// Called when a long-running call, such as a watch or a worker, loses or regains its connection.
         public var onConnectionEvent: @Sendable (ConnectionEvent) -> Void = { _ in }
 
@@ -63,6 +65,13 @@ extension AsyncParley {
                         "PARLEY_TIMEOUT must be a duration such as 10s, not \(text.debugDescription)")
                 }
                 configuration.timeout = timeout.duration
+            }
+            if let text = variable("PARLEY_ROUTING") {
+                guard let mode = RoutingMode(rawValue: text) else {
+                    throw UsageError(
+                        "PARLEY_ROUTING must be auto, advertised or off, not \(text.debugDescription)")
+                }
+                configuration.routing = mode
             }
             configuration.identityFile = (token ?? file) == nil ? identity : nil
             configuration.binding = variable("PARLEY_BINDING")

@@ -7,9 +7,18 @@ final class RequestSender: Sendable {
     let tlsFiles: ClientFiles
     /// The index of the endpoint that last served a request.
     private let preferred: Atomic<Int>
+    private let router: ReplicaRouter
+    /// Nil if requests are not routed.
+    private let namespace: NamespaceAddress?
 
-    init(_ configuration: AsyncParley.Configuration, preferred: Int = 0, tlsFiles: ClientFiles? = nil) {
-        self.tlsFiles = tlsFiles ?? configuration.tlsFiles
+    init(
+        _ configuration: AsyncParley.Configuration, preferred: Int = 0, tlsFiles: ClientFiles? = nil,
+        router: ReplicaRouter? = nil
+    ) {
+        let files: ClientFiles = tlsFiles ?? configuration.tlsFiles
+        self.tlsFiles = files
+        self.router = router ?? ReplicaRouter(configuration, files: files)
+        namespace = configuration.routing == .off ? nil : NamespaceAddress(configuration.endpoints)
         self.configuration = configuration
         self.preferred = Atomic(preferred)
     }
@@ -23,7 +32,8 @@ final class RequestSender: Sendable {
     func with(namespace: String?) -> RequestSender {
         var configuration = configuration
         configuration.endpoints = configuration.endpoints.map { $0.with(namespace: namespace) }
-        return RequestSender(configuration, preferred: preferred.load(ordering: .relaxed), tlsFiles: tlsFiles)
+        return RequestSender(
+            configuration, preferred: preferred.load(ordering: .relaxed), tlsFiles: tlsFiles, router: router)
     }
 
     /// Like ``perform(_:timeout:wait:attemptTimeout:)``, but throws unless the status is 2xx.
@@ -63,9 +73,10 @@ final class RequestSender: Sendable {
         var limit = min(timeout / endpoints.count, .seconds(2))
         var attempts = AttemptHistory(request, .untilDeadline)
         var backoff = Backoff()
+        var round: [(endpoint: Endpoint, node: Endpoint?)] = firstRound(of: request, at: endpoints)
         while true {
             let roundStart = ContinuousClock.now
-            for endpoint in endpoints {
+            for (endpoint, node) in round {
                 // A node that asked for a pause is skipped, because another one may be able to serve.
                 guard attempts.notBefore(endpoint) <= .now else { continue }
                 var request = request
@@ -78,28 +89,46 @@ final class RequestSender: Sendable {
                 }
                 let token = endpoint.token
                 let remaining: Duration = deadline - .now
-                let share: Duration =
+                var share: Duration =
                     request.isRenewal
                     ? RenewalBudget.attemptTimeout(remaining: remaining)
                     : min(attemptTimeout ?? limit, remaining)
-                let result = try await attempt(
+                // A silent replica must leave time for the endpoints.
+                if node != nil { share = min(share, timeout / 3) }
+                var result = try await attempt(
                     request, at: endpoint.with(token: token), share, wait, deadline)
+                if let namespace { router.learn(from: result, at: endpoint, in: namespace) }
+                if let node { result = router.review(result, from: node) }
                 let response: ParleyResponse? = try attempts.record(result, at: endpoint) {
                     endpoint.expectsNewToken(after: $0, sent: token)
                 }
                 if var response {
                     if response.status < 400 { endpoint.tokenSource?.markAccepted() }
-                    preferred.store(configuration.endpoints.firstIndex(of: endpoint) ?? 0, ordering: .relaxed)
+                    if node == nil, let index = configuration.endpoints.firstIndex(of: endpoint) {
+                        preferred.store(index, ordering: .relaxed)
+                    }
                     response.idempotencyKey = key
                     return response
                 }
                 guard .now < lastStart else { throw attempts.error }
             }
+            round = endpoints.map { ($0, nil) }
             if .now - roundStart > limit / 2 { limit *= 2 }
             let next = max(.now, endpoints.map(attempts.notBefore).min() ?? .now) + backoff.next()
             guard next < lastStart else { throw attempts.error }
             try await TransferThread.shared.sleep(until: next)
         }
+    }
+
+    /// Puts a replica before the endpoints, if one is known. Only the replica has a `node`.
+    private func firstRound(of request: ParleyRequest, at endpoints: [Endpoint])
+        -> [(endpoint: Endpoint, node: Endpoint?)]
+    {
+        guard let namespace, let node = router.node(for: request, in: namespace) else {
+            return endpoints.map { ($0, nil) }
+        }
+        let replica: Endpoint = node.appending(namespace)
+        return [(replica, node)] + endpoints.filter { $0 != replica }.map { ($0, nil) }
     }
 
     /// Repeats a long poll until `isDone` accepts a response or `wait` has passed. Polls are short, because
