@@ -8,3 +8,4 @@ install_wheel
 # The synchronous client runs the asyncio client, so this covers both.
 check "the quick scenarios" scenarios --quick --driver "$(driver sync)"
 check "the lifecycle tests" env PYTHONPATH="$clients" wheel/bin/python "$clients/python/test_lifecycle.py"
+check "the routing tests" wheel/bin/python "$clients/python/test_routing.py"

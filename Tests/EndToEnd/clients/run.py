@@ -17,6 +17,7 @@ from nodes import NODES, Cluster
 PROGRAMS = ("driver", "leader", "config", "worker")
 MODULES = (
     "requests",
+    "routing",
     "watches",
     "topics",
     "participants",

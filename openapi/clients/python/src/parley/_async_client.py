@@ -35,7 +35,7 @@ from ._models import (
     Task,
     TopicMessage,
 )
-from ._settings import FilePath
+from ._settings import FilePath, RoutingMode
 from ._tls import TLSSource
 from ._tokens import TokenSource
 from ._transport import Query, Request, Response, Transport, polls
@@ -46,6 +46,7 @@ class AsyncClient:
     """A client for one event loop. Omitted settings come from the `PARLEY_*` environment variables.
 
     Durations are in seconds. `timeout` is the deadline of each call, including failover and retries.
+    `routing` selects which replicas of a namespace get requests directly.
     """
 
     def __init__(
@@ -61,12 +62,14 @@ class AsyncClient:
         ca: FilePath | None = None,
         cert: FilePath | None = None,
         key: FilePath | None = None,
+        routing: RoutingMode | None = None,
     ) -> None:
         self._transport = Transport(
             _settings.base_urls(endpoints, namespace),
             _settings.call_timeout(timeout),
             TokenSource(token, token_file, identity_file, binding),
             TLSSource(ca, cert, key),
+            _settings.routing_mode(routing),
         )
         self._cancels_on_loss = True
         self._participants = _participants.Participants(self._transport)

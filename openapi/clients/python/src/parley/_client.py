@@ -13,7 +13,7 @@ from ._errors import ClosedError
 from ._holds import Claim
 from ._loop import LoopThread
 from ._models import InboxMessage, TopicMessage
-from ._settings import FilePath
+from ._settings import FilePath, RoutingMode
 from ._threads import HandlerThreads
 from ._worker import DEFAULT_GRACE, HANDLER_GRACE
 
@@ -67,6 +67,7 @@ class Client:
         ca: FilePath | None = None,
         cert: FilePath | None = None,
         key: FilePath | None = None,
+        routing: RoutingMode | None = None,
     ) -> None:
         self._client = AsyncClient(
             endpoints,
@@ -79,6 +80,7 @@ class Client:
             ca=ca,
             cert=cert,
             key=key,
+            routing=routing,
         )
         self._client._cancels_on_loss = False  # A thread cannot be cancelled.
         self._loop = LoopThread(self._client.aclose)

@@ -81,8 +81,7 @@ class Attempts:
     def delay_after(self, failure: Failure, endpoint: str, *, retry: bool) -> float:
         """Returns the delay before the next attempt, or raises the request's final error."""
         self.failures += 1
-        self._reasons[endpoint] = f"{endpoint}: {str(failure) or type(failure).__name__}"
-        self._in_doubt |= self.idempotency_key is not None and _may_have_applied(failure)
+        self._record(failure, endpoint)
         if _needs_new_key(failure):
             self.idempotency_key, self._in_doubt = uuid.uuid4().hex, False
         tried_all = self.failures % self._endpoints == 0
@@ -97,6 +96,16 @@ class Attempts:
         if retry and delay + _MIN_ATTEMPT <= self.remaining:
             return delay
         raise self._final_error(failure)
+
+    def record_misrouted(self, failure: Failure, endpoint: str) -> None:
+        """Records the failure of a replica, which does not delay the attempts at the endpoints."""
+        self._record(failure, endpoint)
+        if not self.until_last_start:
+            raise self._final_error(None)
+
+    def _record(self, failure: Failure, endpoint: str) -> None:
+        self._reasons[endpoint] = f"{endpoint}: {str(failure) or type(failure).__name__}"
+        self._in_doubt |= self.idempotency_key is not None and _may_have_applied(failure)
 
     def overload_error(self) -> ParleyError:
         """The final error of a request whose deadline passed while it waited for a connection."""

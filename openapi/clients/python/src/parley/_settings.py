@@ -5,12 +5,14 @@ import math
 import os
 import re
 from collections.abc import Sequence
+from typing import Literal, cast, get_args
 
 import httpx
 
 from ._encoding import segment
 
 FilePath = str | os.PathLike[str]
+RoutingMode = Literal["auto", "advertised", "off"]
 _MAX_SECRET_BYTES = 16 << 10
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "": 1}
 _DURATION_PART = r"(\d+(?:\.\d+)?)(ms|s|m|h|d|$)"
@@ -41,7 +43,7 @@ def base_urls(endpoints: str | Sequence[str] | None, namespace: str | None) -> l
         endpoints = variable("PARLEY_ENDPOINTS") or "http://127.0.0.1:7071"
     if isinstance(endpoints, str):
         endpoints = endpoints.split(",")
-    urls = [_checked_url(endpoint.strip()) for endpoint in endpoints if endpoint.strip()]
+    urls = [checked_url(endpoint.strip()) for endpoint in endpoints if endpoint.strip()]
     if not urls:
         raise ValueError("a client needs at least one endpoint")
     if namespace is None:
@@ -54,7 +56,7 @@ def base_urls(endpoints: str | Sequence[str] | None, namespace: str | None) -> l
     return [without_namespace(url) + path for url in urls]
 
 
-def _checked_url(endpoint: str) -> str:
+def checked_url(endpoint: str) -> str:
     if "@" in endpoint:
         raise ValueError("an endpoint must not contain credentials; use token or token_file")
     message = f"the endpoint {endpoint!r} is not a URL such as http://host:7071"
@@ -77,3 +79,11 @@ def call_timeout(seconds: float | None) -> float:
     if not 0 < seconds < math.inf:
         raise ValueError(f"the timeout must be a positive number of seconds, not {seconds}")
     return seconds
+
+
+def routing_mode(mode: str | None) -> RoutingMode:
+    if mode is None:
+        mode = variable("PARLEY_ROUTING") or "auto"
+    if mode not in get_args(RoutingMode):
+        raise ValueError(f"routing and PARLEY_ROUTING must be auto, advertised or off, not {mode!r}")
+    return cast(RoutingMode, mode)

@@ -20,6 +20,7 @@ class TLSSource:
         if not cert and not key:
             cert, key = variable("PARLEY_CLIENT_CERT"), variable("PARLEY_CLIENT_KEY")
         self._paths = [os.path.abspath(path) if path else None for path in (ca, cert, key)]
+        self.has_certificate = bool(cert)
         self._loaded = self._reported = self._versions()
         self._checked_at = time.monotonic()
         self.context = _load(*self._paths)

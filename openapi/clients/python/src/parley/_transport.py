@@ -8,7 +8,7 @@ import ssl
 import time
 import uuid
 from collections.abc import AsyncGenerator, Coroutine, Iterator, Mapping
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
@@ -18,7 +18,8 @@ from ._encoding import JSONObject, duration, to_bytes
 from ._errors import APIError, ClosedError, UnavailableError
 from ._identity import IdentityLogin, LoginPendingError, LoginRefusedError
 from ._retry import Attempts, Failure, is_transient, rejection
-from ._settings import without_namespace
+from ._routing import PROBE_SECONDS, Router, may_be_misrouted
+from ._settings import RoutingMode, without_namespace
 from ._tls import TLSSource
 from ._tokens import TokenSource
 
@@ -32,6 +33,7 @@ _RENEWAL_SHARE = 2 / 3
 _MAX_RENEWAL_ATTEMPT_SECONDS = 10.0
 # httpx's work for each request grows with its connections, so an unlimited burst would starve renewals.
 _MAX_SHORT_REQUESTS = 16
+_MAX_REPLICA_POOLS = 64
 _LOGIN_PATH = "/auth/jwt"
 
 Query = Mapping[str, str | int | None]
@@ -99,25 +101,42 @@ class _Pools:
     """The connections that use one version of the TLS files."""
 
     def __init__(self, tls: ssl.SSLContext) -> None:
+        self._tls = tls
+        self.http = self._new_pool()
+        # The pool is not fair: a request can lose the race for an idle connection again and again.
+        self.renewal_http = self._new_pool()
+        self._replicas: dict[str, httpx.AsyncClient] = {}
+        self.requests = 0
+
+    def _new_pool(self) -> httpx.AsyncClient:
         # Each request in progress has a connection. With a smaller pool, watches could starve other calls.
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=32)
-        self.http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
-        # The pool is not fair: a request can lose the race for an idle connection again and again.
-        self.renewal_http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
-        self.requests = 0
+        return httpx.AsyncClient(verify=self._tls, limits=limits, trust_env=False)
+
+    def of_replica(self, endpoint: str) -> httpx.AsyncClient:
+        """In one pool, the connections to many nodes would displace each other."""
+        if endpoint not in self._replicas and len(self._replicas) < _MAX_REPLICA_POOLS:
+            self._replicas[endpoint] = self._new_pool()
+        return self._replicas.get(endpoint, self.http)
 
     async def close(self) -> None:
         await self.http.aclose()
-        await self.renewal_http.aclose()
+        for pool in (self.renewal_http, *self._replicas.values()):
+            await pool.aclose()
 
 
 class Transport:
-    """Uses one endpoint until it fails, and then the next."""
+    """Uses one endpoint until it fails, and then the next. A request first tries a known replica."""
 
-    def __init__(self, endpoints: list[str], timeout: float, tokens: TokenSource, tls: TLSSource) -> None:
+    def __init__(
+        self, endpoints: list[str], timeout: float, tokens: TokenSource, tls: TLSSource, routing: RoutingMode
+    ) -> None:
         self.endpoints = list(dict.fromkeys(endpoints))
         self.endpoint = endpoints[0]
         self.timeout = timeout
+        is_anonymous = not (tokens.identity or tokens.current() or tls.has_certificate)
+        self._router = Router(self.endpoints, routing, is_anonymous=is_anonymous, probe=self._start_probe)
+        self._probes: set[asyncio.Task[None]] = set()
         self._tokens = tokens
         self._login = IdentityLogin(tokens.identity, self._log_in) if tokens.identity else None
         self._tls = tls
@@ -132,6 +151,9 @@ class Transport:
             if self._shielded:
                 await asyncio.wait(self._shielded)
         finally:
+            for probe in self._probes:
+                probe.cancel()
+            await asyncio.gather(*self._probes, return_exceptions=True)
             if self._login:
                 await self._login.close()
             for pools in (self._pools, *self._retired):
@@ -157,6 +179,26 @@ class Transport:
             self._start_cleanup(pools.close())
         return self._pools
 
+    def _start_probe(self, endpoint: str) -> None:
+        task = asyncio.create_task(self._probe(endpoint))
+        self._probes.add(task)
+        task.add_done_callback(self._probes.discard)
+
+    async def _probe(self, endpoint: str) -> None:
+        if self._pools.http.is_closed:
+            return
+        pools = self._current_pools()
+        pools.requests += 1
+        try:
+            # OSError includes the timeout, and the TLS alerts that httpx does not wrap.
+            with suppress(httpx.RequestError, OSError):
+                async with asyncio.timeout(PROBE_SECONDS):
+                    response = await pools.of_replica(endpoint).get(without_namespace(endpoint) + "/readyz")
+                if response.status_code == 200 and "Parley-Node" in response.headers:
+                    self._router.mark_ready(endpoint)
+        finally:
+            pools.requests -= 1
+
     async def _log_in(self, body: bytes) -> JSONObject:
         # Like a renewal, a login is safe to repeat, and must not queue behind the requests that wait for it.
         return (await self.send(Request("POST", _LOGIN_PATH, body=body, is_renewal=True))).json
@@ -168,9 +210,12 @@ class Transport:
         # A long poll may spend its whole wait at a paused node, and then again at the next one.
         attempts = Attempts(timeout + 2 * request.wait, len(self.endpoints), request.idempotency_key)
         first_limit = min(_FIRST_ATTEMPT_SECONDS, timeout / 3)
+        # A renewal's budget allows for one silent node, so it stays at the one that is known to work.
+        may_route = not request.is_renewal
         while True:
             async with self._slot(attempts) if needs_slot else nullcontext():
-                endpoint = self.endpoint
+                replica = self._router.choose(request.path) if may_route else None
+                endpoint, may_route = replica or self.endpoint, False
                 if request.is_renewal:
                     limit = min(attempts.remaining * _RENEWAL_SHARE, _MAX_RENEWAL_ATTEMPT_SECONDS)
                 else:
@@ -179,15 +224,25 @@ class Transport:
                 try:
                     async with (
                         asyncio.timeout(attempts.remaining),
-                        self.open(request, endpoint, limit) as response,
+                        self.open(request, endpoint, limit, is_routed=bool(replica)) as response,
                     ):
                         body = await response.aread()
+                        if replica:
+                            if "Parley-Node" not in response.headers:
+                                raise httpx.DecodingError("the response does not come from a node")
+                            self._router.mark_served(replica)
                         fields = {} if response.status_code == 204 else parse_object(body)
                         return Response(fields, response.headers, request)
                 except TimeoutError:
                     failure = httpx.ReadTimeout("the deadline passed")
                 except (APIError, httpx.RequestError) as error:
                     failure = error
+            is_login = isinstance(failure, LoginPendingError | LoginRefusedError)
+            if replica and not is_login and may_be_misrouted(failure):
+                self._router.mark_failed(replica)
+                self._leave(replica)
+                attempts.record_misrouted(failure, replica)
+                continue
             await self.prepare_retry(failure, endpoint, attempts)
             request = replace(request, id=attempts.idempotency_key or request.id)
 
@@ -228,7 +283,7 @@ class Transport:
 
     @asynccontextmanager
     async def open(
-        self, request: Request, endpoint: str, limit: float
+        self, request: Request, endpoint: str, limit: float, *, is_routed: bool = False
     ) -> AsyncGenerator[httpx.Response, None]:
         """Makes one attempt, which fails if the node is silent for `limit` beyond the request's wait."""
         if self._pools.http.is_closed:
@@ -258,12 +313,14 @@ class Transport:
         url = endpoint + request.target(timeout=limit if request.is_renewal else limit * 0.75)
         timeout = httpx.Timeout(limit, read=limit + request.wait)
         pools = self._current_pools()
-        http = pools.renewal_http if request.is_renewal else pools.http
+        shared = pools.renewal_http if request.is_renewal else pools.http
+        http = pools.of_replica(endpoint) if is_routed else shared
         pools.requests += 1
         try:
             async with http.stream(
                 request.method, url, content=request.body, headers=headers, timeout=timeout
             ) as response:
+                self._router.learn(endpoint, response.headers)
                 if response.status_code != 401 and response.status_code < 500:
                     self._tokens.mark_accepted()
                 if not response.is_success:
@@ -289,7 +346,11 @@ class Transport:
         else:
             retry = is_transient(failure)
         concerns_node = status not in (401, 429) and not isinstance(failure, LoginPendingError)
-        # Concurrent requests that fail at the same node must advance only once.
-        if retry and concerns_node and self.endpoint == endpoint:
-            self.endpoint = self.endpoints[(self.endpoints.index(endpoint) + 1) % len(self.endpoints)]
+        if retry and concerns_node:
+            self._leave(endpoint)
         await asyncio.sleep(attempts.delay_after(failure, endpoint, retry=retry))
+
+    def _leave(self, endpoint: str) -> None:
+        # Concurrent requests that fail at the same node must advance only once.
+        if self.endpoint == endpoint:
+            self.endpoint = self.endpoints[(self.endpoints.index(endpoint) + 1) % len(self.endpoints)]
