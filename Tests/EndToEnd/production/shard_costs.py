@@ -1,44 +1,35 @@
 """shard_costs.py DIRECTORY PORT PROGRAM MEASUREMENT: prints what shards, relays and the main thread cost on the production fixture."""
 
-import contextlib
 import json
 import resource
 import sys
-import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from fixture.client import lines
-from fixture.cluster import ADMIN, SHARDED, Cluster
+from fixture.cluster import ADMIN, SHARDED
 from fixture.resources import MIB, measure
 from fixture.settings import Settings
+from scaling.comparison import Comparison
+from scaling.rig import started
 
 SHARDS = 48
 WATCHES = 1000
 CREATED_SHARDS = 200
 READ_INTERVAL_SECONDS = 0.02
-# A tenth of a core, so that twelve nodes and their clients fit on two.
-CPU_QUOTA_MICROSECONDS = 10_000
 
 
-@contextlib.contextmanager
 def running(**fields):
     directory, port, program = sys.argv[1:4]
-    settings = Settings(**{"hosts": 0, "shards": SHARDS, "sync_delay_ms": 0} | fields)
-    cluster = Cluster(settings, program, Path(tempfile.mkdtemp(dir=directory)), int(port))
-    try:
-        cluster.start()
-        yield cluster
-    finally:
-        cluster.stop()
+    return started(Settings(**{"hosts": 0, "shards": SHARDS, "sync_delay_ms": 0} | fields), program, directory, int(port))
 
 
-def bench(cluster, namespace, nodes, warm_up="5s"):
+def bench(cluster, namespace, nodes):
     """Returns the rate of puts through these nodes, and the whole cluster's CPU time for each."""
     endpoints = ",".join(f"{cluster.url(node)}/ns/{namespace}" for node in nodes)
     pids = ",".join(str(node.process.pid) for node in cluster.nodes)
-    options = ["--json", "--no-load", "--connections=256", f"--warm-up={warm_up}", "--duration=8s"]
+    options = ["--json", "--no-load", "--routing=off", "--connections=256", "--warm-up=5s", "--duration=8s"]
     return json.loads(cluster.parley("bench", "put", *options, f"--endpoints={endpoints}", f"--pids={pids}"))
 
 
@@ -111,21 +102,11 @@ def creation():
         return {"reads": len(delays), "median_ms": delays[len(delays) // 2], "max_ms": delays[-1]}
 
 
-def capped_puts(**fields):
-    version_1 = Path("/sys/fs/cgroup/cpu/cpu.cfs_quota_us")
-    quota = version_1 if version_1.exists() else Path("/sys/fs/cgroup/cpu.max")
-    with contextlib.ExitStack() as cleanup, running(**fields) as cluster:
-        for node in cluster.nodes:
-            group = quota.with_name(f"parley-shards-{node.process.pid}")
-            group.mkdir()
-            cleanup.callback(group.rmdir)
-            (group / quota.name).write_text(str(CPU_QUOTA_MICROSECONDS))
-            (group / "cgroup.procs").write_text(str(node.process.pid))
-        return bench(cluster, SHARDED, cluster.nodes, warm_up="10s")
-
-
 def scale_out():
-    return compare("requests_per_second", capped_puts(hosts=9), capped_puts(shards=1))
+    directory, port, program = sys.argv[1:4]
+    cell = (12, "PUT", "random")
+    with Comparison(program, directory, int(port), is_secure=True, threads=4) as comparison:
+        return {"ratio": comparison.growth([cell], rounds=3)[cell]}
 
 
 if __name__ == "__main__":
