@@ -7,7 +7,7 @@ package enum KnownVariables {
     /// Settings of client commands.
     static let client = [
         "PARLEY_ENDPOINTS", "PARLEY_NS", "PARLEY_TIMEOUT", "PARLEY_AUTH_TOKEN",
-        "PARLEY_TOKEN_FILE", "PARLEY_IDENTITY_FILE", "PARLEY_BINDING",
+        "PARLEY_TOKEN_FILE", "PARLEY_IDENTITY_FILE", "PARLEY_BINDING", "PARLEY_ROUTING",
         "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY", "PARLEY_CONTEXT", "PARLEY_CONTEXT_TOKEN",
     ]
 

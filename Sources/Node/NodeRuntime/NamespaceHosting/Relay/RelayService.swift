@@ -2,6 +2,7 @@ import API
 import Admission
 import HTTP
 import NodeServices
+import NodeSettings
 import Primitives
 import ReplicaRuntime
 import Reservations
@@ -32,6 +33,7 @@ final class RelayService: EnvironmentAccess {
     private var paused: Set<RequestHandle> = []
     private var queued: Set<RequestHandle> = []
     private var nextCheck = Instant.never
+    private var routeHeaders: RouteHeaders = RouteHeaders()
 
     init(client: RelayClient, scheduler: CallScheduler, rateLimits: RequestAccounts) {
         environment = client.environment
@@ -73,6 +75,10 @@ final class RelayService: EnvironmentAccess {
 
     func pause(_ handle: RequestHandle) { paused.insert(handle) }
     func finish(_ handle: RequestHandle) { work[handle] = nil }
+
+    func addRouteHeaders(to response: inout Response, for entry: Namespace) {
+        routeHeaders.add(to: &response, for: entry, members: memberList, at: now)
+    }
 
     func respond(_ response: Response, on handle: RequestHandle) {
         finish(handle)
