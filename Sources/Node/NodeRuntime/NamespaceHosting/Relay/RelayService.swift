@@ -2,6 +2,7 @@ import API
 import Admission
 import HTTP
 import NodeServices
+import NodeSettings
 import Primitives
 import ReplicaRuntime
 import Reservations
@@ -35,6 +36,7 @@ final class RelayService: EnvironmentAccess {
     private let commands: CommandRelay
     /// Routes a request again whose shard is gone, given the name of its namespace.
     var onDivided: (Request, String, RequestHandle) -> Void = { _, _, _ in }
+    private var routeHeaders: RouteHeaders = RouteHeaders()
 
     init(client: RelayClient, scheduler: CallScheduler, rateLimits: RequestAccounts) {
         environment = client.environment
@@ -92,8 +94,7 @@ final class RelayService: EnvironmentAccess {
     func finish(_ handle: RequestHandle) { work[handle] = nil }
 
     func addRouteHeaders(to response: inout Response, for entry: Namespace) {
-        guard entry.sharding.count == 1, entry.isReady else { return }
-        response.setField(HTTPAPI.replicasHeader, memberList.baseURLs(of: entry).joined(separator: ", "))
+        routeHeaders.add(to: &response, for: entry, members: memberList, at: now)
     }
 
     func respond(_ response: Response, on handle: RequestHandle) {
