@@ -27,6 +27,8 @@ package final class MetricsExporter: EnvironmentAccess {
     private let consistency: ConsistencyChecker
     private let backups: BackupCoordinator
     package var namespaceCounts: () -> NamespaceMetrics.Counts = { .init() }
+    /// The sums of the shards that the replica carries beside this store.
+    var carriedCounts: StoreCounts = StoreCounts()
 
     /// The sources of the node's figures.
     struct Process {
@@ -77,9 +79,17 @@ package final class MetricsExporter: EnvironmentAccess {
         metrics.contribute(to: account.ledger.metrics, isClosing: isClosing)
     }
 
+    var counts: StoreCounts {
+        var counts: StoreCounts = WatchMetrics.counts(watches.table, streams, streamer.lockStates)
+        counts.coordination = StateMetrics.counts(of: core.keyspace.coordination)
+        return counts
+    }
+
+    /// A group and its shards share their metrics, so each use must set these again.
     private func recordReplica() {
-        metrics.record(watches.table, streams, streamer.lockStates)
-        metrics.record(core.keyspace.coordination)
+        var all: StoreCounts = counts
+        all.add(carriedCounts)
+        metrics.record(all)
         metrics.record(core.keyspace.registry.counts)
     }
 

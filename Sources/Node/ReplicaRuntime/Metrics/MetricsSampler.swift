@@ -67,8 +67,8 @@ package final class MetricsSampler: EnvironmentAccess {
             case .sent: Double(current.server.bytesSent - earlier.server.bytesSent) / seconds
             case .memory: Double(Memory.resident())
             case .log: Double(metrics.logBytes + namespaces.logBytes)
-            case .store: Double(core.keyspace.logicalBytes + namespaces.logicalBytes)
-            case .keys: Double(core.keyspace.count + namespaces.keys)
+            case .store: Double(core.keyspace.logicalBytesInGroup + namespaces.logicalBytes)
+            case .keys: Double(core.keyspace.countInGroup + namespaces.keys)
             }
         }
     }

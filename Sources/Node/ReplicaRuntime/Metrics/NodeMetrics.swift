@@ -14,7 +14,6 @@ import Replication
 import Security
 import Store
 import Telemetry
-import Watches
 
 /// The node's metrics. Only the node loop uses them, so they need no synchronization.
 package final class NodeMetrics {
@@ -172,8 +171,11 @@ package final class NodeMetrics {
     /// Records the link, event and message metrics.
     func record(_ counters: MessageCounters) { links.set(counters, in: &metrics) }
 
-    /// Records the size of the coordination state.
-    func record(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
+    /// Records the watches and the size of the coordination state.
+    func record(_ counts: StoreCounts) {
+        watches.set(counts, in: &metrics)
+        state.set(counts, in: &metrics)
+    }
 
     func record(_ instances: HealthCounts) { services.set(instances, in: &metrics) }
 
@@ -181,11 +183,6 @@ package final class NodeMetrics {
 
     /// Records the memory usage by category.
     func record(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }
-
-    /// Records the watch metrics.
-    func record(_ table: WatchTable, _ streams: Streams, _ locks: LockStateCache) {
-        watches.set(table, streams, locks, in: &metrics)
-    }
 
     /// Records the fault injection metrics.
     func record(_ table: FaultTable) { faults.set(table, in: &metrics) }

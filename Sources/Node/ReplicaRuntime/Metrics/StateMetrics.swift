@@ -30,16 +30,21 @@ struct StateMetrics {
             "process_resident_memory_bytes", help: "Resident memory in bytes, including reclaimable pages.")
     }
 
-    func set(_ coordination: Coordination, in metrics: inout Metrics) {
-        for state in TaskState.allCases {
-            metrics.set(metrics.gauge(in: tasks, ["\(state)"]), to: coordination.taskCounts[state])
-        }
+    static func counts(of coordination: Coordination) -> [Int] {
+        var counts: [Int] = TaskState.allCases.map { coordination.taskCounts[$0] }
         for kind in LockKind.allCases {
             let locks = coordination.lockCounts(of: kind)
-            metrics.set(metrics.gauge(in: holders, ["\(kind)"]), to: locks.holders)
-            metrics.set(metrics.gauge(in: waiters, ["\(kind)"]), to: locks.waiters)
+            counts += [locks.holders, locks.waiters]
         }
-        for (gauge, total) in zip(totals, coordination.totals) { metrics.set(gauge, to: total.count) }
+        return counts + coordination.totals.map(\.count)
+    }
+
+    func set(_ counts: StoreCounts, in metrics: inout Metrics) {
+        var gauges: [Metrics.Gauge] = TaskState.allCases.map { metrics.gauge(in: tasks, ["\($0)"]) }
+        for kind in LockKind.allCases {
+            gauges += [metrics.gauge(in: holders, ["\(kind)"]), metrics.gauge(in: waiters, ["\(kind)"])]
+        }
+        for (gauge, count) in zip(gauges + totals, counts.coordination) { metrics.set(gauge, to: count) }
     }
 
     func set(_ usage: ProcessUsage, in metrics: inout Metrics) {

@@ -38,17 +38,20 @@ struct WatchMetrics {
         ]
     }
 
-    func set(
-        _ watches: WatchTable, _ streams: Streams, _ locks: LockStateCache, in metrics: inout Metrics
-    ) {
-        metrics.set(watchers, to: watches.count)
-        metrics.set(behind, to: watches.unsyncedCount)
-        metrics.set(lockWatchers, to: streams.count(of: .lock))
-        let values = [
-            watches.counters.opened, watches.counters.chunks, watches.counters.written,
-            watches.counters.fellBehind, watches.counters.compacted, locks.sentCount, locks.encodedCount,
-            streams.skipCounts[.lock] ?? 0,
-        ]
-        for (counter, value) in zip(counters, values) { metrics.set(counter, to: value) }
+    static func counts(_ watches: WatchTable, _ streams: Streams, _ locks: LockStateCache) -> StoreCounts {
+        StoreCounts(
+            watchGauges: [watches.count, watches.unsyncedCount, streams.count(of: .lock)],
+            watchCounters: [
+                watches.counters.opened, watches.counters.chunks, watches.counters.written,
+                watches.counters.fellBehind, watches.counters.compacted, locks.sentCount, locks.encodedCount,
+                streams.skipCounts[.lock] ?? 0,
+            ])
+    }
+
+    func set(_ counts: StoreCounts, in metrics: inout Metrics) {
+        for (gauge, value) in zip([watchers, behind, lockWatchers], counts.watchGauges) {
+            metrics.set(gauge, to: value)
+        }
+        for (counter, value) in zip(counters, counts.watchCounters) { metrics.set(counter, to: value) }
     }
 }

@@ -1,24 +1,21 @@
 import API
-import Admission
 import Consensus
 import Diagnostics
 import NodeSettings
 import Primitives
 import Store
 
-/// Samples a namespace's replica for the node's doctor and metrics, and measures its request rate.
+/// Samples a namespace's replica and its shards for the node's doctor and metrics.
 final class ReplicaObserver: EnvironmentAccess {
-    private static let searchInterval: Instant.TimeAmount = .seconds(10)
-    private static let rateWindow: Instant.TimeAmount = .seconds(5)
     private static let maxLag: Instant.TimeAmount = .seconds(10)
     /// Placement changes a shard's leader by transfers, so only repeated timeouts are a finding.
     private static let minElectionTimeouts: Int = 4
+    /// Busy keys are sought in this many shards with the most writes, and in that with the largest history.
+    private static let searchedShards: Int = 2
 
     let environment: NodeEnvironment
     private let exporter: MetricsExporter
     private let metrics: NodeMetrics
-    private let watches: WatchManager
-    private let admission: AdmissionControl
     private let trail: TransitionLog
     private let consistency: ConsistencyChecker
     private let health: MemberHealth
@@ -27,11 +24,9 @@ final class ReplicaObserver: EnvironmentAccess {
     private var quiescentAt: Instant = .zero
     private var nextSearch: Instant = .zero
     private var stateFindings: [Finding] = []
-    private var callCounts: [(time: Instant, count: Int)] = []
-    /// One of each kind.
+    /// One of each kind, about the group.
     private(set) var findings: [Finding] = []
     private(set) var busyKeys: [KeyStats] = []
-    private(set) var requestsPerSecond: Int = 0
 
     /// The components that have watched the replica.
     struct Observers {
@@ -41,14 +36,10 @@ final class ReplicaObserver: EnvironmentAccess {
         let health: MemberHealth
     }
 
-    init(
-        core: ReplicaCore, exporter: MetricsExporter, watches: WatchManager, admission: AdmissionControl,
-        consistency: ConsistencyChecker, observers: Observers
-    ) {
+    init(core: ReplicaCore, exporter: MetricsExporter, consistency: ConsistencyChecker, observers: Observers)
+    {
         self.exporter = exporter
         metrics = observers.metrics
-        self.watches = watches
-        self.admission = admission
         trail = observers.trail
         self.consistency = consistency
         health = observers.health
@@ -57,54 +48,58 @@ final class ReplicaObserver: EnvironmentAccess {
         doctor = observers.doctor
     }
 
-    var requests: (pending: Int, waiting: Int) { exporter.requests }
-
     var logBytes: Int { metrics.logBytes }
 
-    func update() {
+    func pendingRequests(with shards: [HostedShard]) -> (pending: Int, waiting: Int) {
+        var total: (pending: Int, waiting: Int) = exporter.requests
+        for shard in shards where shard.core.shard != nil {
+            let requests: (pending: Int, waiting: Int) = shard.exporter.requests
+            total = (total.pending + requests.pending, total.waiting + requests.waiting)
+        }
+        return total
+    }
+
+    func update(_ shards: [HostedShard]) {
         if core.isQuiescent { quiescentAt = now }
         guard doctor.nextSample <= now else { return }
-        let watchers: (behind: Int, open: Int) = watches.counts
         doctor.sample(
-            at: now, hasLeader: core.leaderHint != nil, watchersBehind: watchers.behind,
-            refusedConnections: 0,
-            queues: core.isLeader ? core.keyspace.queues(limit: Doctor.queues) : [])
+            at: now, hasLeader: core.leaderHint != nil, watchersBehind: 0, refusedConnections: 0, queues: [])
+        var carried: StoreCounts = StoreCounts(watchCounters: exporter.carriedCounts.watchCounters)
+        for (position, shard) in shards.enumerated() {
+            shard.observer.sample(shard, at: position, in: environment)
+            if shard.core.shard != nil { carried.add(shard.observer.takeCounts(of: shard)) }
+        }
+        exporter.carriedCounts = carried
         exporter.contribute()
-        measureRate()
-        if nextSearch <= now { search() }
-        var checks: [any DiagnosticCheck] = laggingReplicas()
-        if let since = doctor.watchersBehindSince {
-            checks.append(WatcherStats(behind: watchers.behind, open: watchers.open, for: now - since))
-        }
-        findings = stateFindings + evaluate(checks)
+        if nextSearch <= now { search(shards) }
+        findings = stateFindings + environment.firstFindings(of: laggingReplicas())
     }
 
-    private func measureRate() {
-        let count: Int = admission.scheduler.callCount
-        while callCounts.count > 1, now - callCounts[1].time >= Self.rateWindow { callCounts.removeFirst() }
-        if let first = callCounts.first {
-            requestsPerSecond = Int((Double(count - first.count) / (now - first.time).seconds).rounded(.up))
-        }
-        callCounts.append((now, count))
-    }
-
-    /// Only the leader searches the state, so that a problem is reported once.
-    private func search() {
-        nextSearch = now + Self.searchInterval
-        var checks: [any DiagnosticCheck] = leaderChanges()
-        if core.isLeader {
-            checks += ReplicatedStateChecks(keyspace: core.keyspace, time: wall)
-                .all(trail.newest(TransitionLog.capacity, of: .task)) {
-                    doctor.growth(of: $0, at: now)
-                }.map(\.figures)
-        }
+    private func search(_ shards: [HostedShard]) {
+        nextSearch = now + ShardObserver.searchInterval
         // A quiescent group does not change, and compares nothing.
         var consistency: ConsistencyStats = consistency.stats
         consistency.age = min(consistency.age, now - quiescentAt)
-        checks.append(consistency)
-        stateFindings = evaluate(checks)
-        busyKeys = checks.compactMap { $0 as? KeyStats }
-        for index in busyKeys.indices { busyKeys[index].namespace = configuration.namespace }
+        stateFindings = environment.firstFindings(of: leaderChanges() + [consistency])
+        for shard in shards { shard.observer.updateRecentWrites(of: shard) }
+        busyKeys = core.isLeader ? findBusyKeys(in: shards) : []
+    }
+
+    private func findBusyKeys(in shards: [HostedShard]) -> [KeyStats] {
+        var searched: [HostedShard] = Array(
+            shards.sorted { $0.observer.recentWrites > $1.observer.recentWrites }.prefix(Self.searchedShards))
+        if let largest = shards.max(by: { $0.core.keyspace.historyBytes < $1.core.keyspace.historyBytes }),
+            !searched.contains(where: { $0 === largest })
+        {
+            searched.append(largest)
+        }
+        return searched.flatMap { shard in
+            BusyKeys.find(in: shard.core.keyspace, at: wall).map { _, found in
+                var stats: KeyStats = found
+                stats.namespace = shard.entry.name
+                return stats
+            }
+        }
     }
 
     private func leaderChanges() -> [any DiagnosticCheck] {
@@ -129,11 +124,5 @@ final class ReplicaObserver: EnvironmentAccess {
             return ReplicaStats.behind(
                 peer: name(of: peer.id), entries: Int(core.raft.commit - peer.match), age)
         }
-    }
-
-    private func evaluate(_ checks: [any DiagnosticCheck]) -> [Finding] {
-        let node: ReportingNode = ReportingNode(node: configuration.name, url: "", time: wall)
-        var codes: Set<String> = []
-        return checks.flatMap { $0.findings(by: node) }.filter { codes.insert($0.code).inserted }
     }
 }

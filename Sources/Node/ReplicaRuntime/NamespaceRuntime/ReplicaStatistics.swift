@@ -4,7 +4,7 @@ package import Diagnostics
 import NodeSettings
 package import Primitives
 package import Replication
-package import Store
+import Store
 
 /// What a replica's event loop publishes about it shortly after its turns, for placement and monitoring.
 package struct ReplicaStatistics: Sendable {
@@ -18,21 +18,17 @@ package struct ReplicaStatistics: Sendable {
     package var memoryBytes: Int = 0
     package var storedBytes: Int = 0
     package var isLeader: Bool = false
-    /// Whether the replica leads a group that can have a size limit.
-    package var mayLimitSize: Bool = false
     package var abstains: Bool = true
-    package var sizeLimit: SizeLimit = SizeLimit()
-    /// Set only on the leader of a shard that has quotas, or had some.
-    package var quotas: (all: [Quota], shares: QuotaShares)?
-    package var rejectedGrowth: (bytes: Int, time: WallTime)?
     package var backupLag: Instant.TimeAmount = .zero
     package var hasFailedBackup: Bool = false
     package var checks: [any DiagnosticCheck] = []
-    /// They name the tenant's resources, so only their kinds may be shown.
+    /// The findings about the group. Each shard has its own.
     package var findings: [Finding] = []
     package var rejections: [String: Int] = [:]
     package var requests: (pending: Int, waiting: Int) = (0, 0)
     package var activity: ReplicaActivity = ReplicaActivity()
+    /// Whether the group's own store has moved on to another group, and it is no carrier.
+    private var hasShardLeft: Bool = false
     package var failure: String?
     package var isLeaderless: Bool = false
     package var missingVote: String?
@@ -59,30 +55,31 @@ package struct ReplicaStatistics: Sendable {
         memoryBytes = core.node.replica.memoryUsage.total
         storedBytes = core.keyspace.storedBytes
         isLeader = core.isLeader
-        mayLimitSize = core.isReady
         abstains = core.raft.abstains
-        sizeLimit = core.keyspace.sizeLimit
-        if core.isReady, replica.namespace.sharding.count > 1, let shares = core.keyspace.quotaShares {
-            quotas = (core.keyspace.quotasWithUsage, shares)
+        let served: [HostedShard] = replica.shards
+        for backups in served.map(\.backups) {
+            backupLag = max(backupLag, backups.lag.age)
+            if let schedule = backups.schedule, schedule.failure != nil || schedule.isOverdue {
+                hasFailedBackup = true
+            }
+            checks += backups.stats
         }
-        rejectedGrowth = core.keyspace.rejectedGrowth
-        backupLag = replica.backups.lag.age
-        hasFailedBackup = replica.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
-        checks = replica.backups.stats
         if var stats = replica.doctor.healthChecks {
             stats.namespace = replica.namespace.name
             checks.append(stats)
         }
-        replica.observer.update()
+        replica.observer.update(served)
+        shards = served.map(ShardStatistics.init)
         checks += replica.observer.busyKeys
         findings = replica.observer.findings
         rejections = replica.doctor.recentRejections(at: sampledAt)
-        requests = replica.observer.requests
+        requests = replica.observer.pendingRequests(with: served)
         activity.group = replica.directory.group
         activity.term = core.raft.term
         activity.leader = core.raft.leader
         activity.bytes = storedBytes
-        activity.requestsPerSecond = replica.isQuiescent ? 0 : replica.observer.requestsPerSecond
+        activity.requestsPerSecond = shards.first { $0.address == nil }?.requestsPerSecond ?? 0
+        hasShardLeft = !replica.namespace.isCarrier && replica.environment.hasShardLeft
         failure =
             core.outOfService?.reason
             ?? (core.node.consistency.undecided == nil ? nil : "its state differs from another replica's")
@@ -92,14 +89,25 @@ package struct ReplicaStatistics: Sendable {
         if sampledAt - startedAt > Self.leaderTimeout * 2 { missingVote = core.missingVote }
         if isLeaderless { unreachableReplicas = replica.hosted.health.unreachable }
         hasEtcdURL = core.keyspace.etcdURL(of: replica.directory.replica) != nil
-        if core.isReady, core.keyspace.dependsOnHosts {
+        if core.isReady, core.acceptsWrites, core.keyspace.dependsOnHosts {
             failedHosts = core.keyspace.failedHosts
         }
         keyCount = core.keyspace.countInGroup
         logicalBytes = core.keyspace.logicalBytesInGroup
-        shards = replica.shards.map(ShardStatistics.init)
         logBytes = replica.observer.logBytes
         unappliedEntries = Int(core.raft.commit - min(core.raft.commit, core.keyspace.appliedIndex))
+    }
+
+    /// The activity of the group and of each carried shard. A shard that has left has none.
+    package var activities: [ReplicaActivity] {
+        (hasShardLeft ? [] : [activity])
+            + shards.filter { $0.address != nil }.map { shard in
+                ReplicaActivity {
+                    $0.group = shard.id
+                    $0.bytes = shard.storedBytes
+                    $0.requestsPerSecond = shard.requestsPerSecond
+                }
+            }
     }
 }
 

@@ -16,6 +16,7 @@ package struct ReplicaSummary: Equatable, Sendable {
     package let isWaking: Bool
     package let isQuiescent: Bool
     package let isDrained: Bool
+    /// Whether the group's own store has a size limit. The statistics have those of carried shards.
     package let hasSizeLimit: Bool
     package let outOfServiceReason: String?
     /// The version of the permissions that the replica has; nil if it can't rely on them.

@@ -24,8 +24,15 @@ package struct ReplicatedStateChecks {
     package func all(
         _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.TimeAmount)?
     ) -> [ScopedCheck] {
-        locks() + queues(growth) + failures(tasks) + schedules() + keys() + services() + issuers()
-            + lockDelays() + subscribers()
+        resources(tasks, growth: growth) + keys()
+    }
+
+    /// Returns the checks other than the search for busy keys, which takes long in any busy store.
+    func resources(
+        _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.TimeAmount)?
+    ) -> [ScopedCheck] {
+        locks() + queues(growth) + failures(tasks) + schedules() + services() + issuers() + lockDelays()
+            + subscribers()
     }
 
     private func subscribers() -> [ScopedCheck] {
