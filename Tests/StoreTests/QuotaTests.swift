@@ -77,6 +77,18 @@ import Testing
         #expect(root.store.keyspace.quotaReport(of: entries[0]) == nil)
     }
 
+    @Test func `a shard's report outlasts its move to another group`() {
+        var root = Catalogue(nodes: 1)
+        _ = root.run(PutNamespace { ($0.name, $0.sharding) = ("s", Sharding { $0.count = 2 }) })
+        let entry = root.store.keyspace.shards(of: "s")[0]
+        let shard = store(("a", 400)).keyspace
+        let moved = entry.arrived(in: Namespace { $0.group = GroupID(99) })
+        let report = QuotaReport(shard.quotas, of: moved, at: shard.lastTime, after: nil)
+        _ = root.run(ReportQuotaUsage { $0.reports = [report] })
+        #expect(root.store.keyspace.quotaReport(of: entry) == report)
+        #expect(root.store.keyspace.quotaReport(of: moved) == report)
+    }
+
     @Test func `preconditions are checked before quotas`() {
         var store = store(("a", 5))
         #expect(store.apply(put("a", 4)).denial == nil)

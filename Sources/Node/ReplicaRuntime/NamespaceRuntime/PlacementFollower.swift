@@ -6,8 +6,6 @@ import Store
 /// On a namespace's leader, passes the desired replicas from the catalogue to the group, and reports to the
 /// catalogue when the group has adopted them. A shard with quotas also gets the number of shards.
 final class PlacementFollower: EnvironmentAccess {
-    private static let retryInterval: Instant.TimeAmount = .seconds(1)
-
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
@@ -15,7 +13,7 @@ final class PlacementFollower: EnvironmentAccess {
     /// The namespace's entry in this node's copy of the catalogue.
     var namespace: Namespace
     private var reconciler = ReplicaSetReconciler()
-    private var nextDivision: Instant = .zero
+    private var quotas: QuotaDivider
 
     init(core: ReplicaCore, submitter: CommandSubmitter, root: RootLink, namespace: Namespace) {
         environment = core.environment
@@ -23,6 +21,7 @@ final class PlacementFollower: EnvironmentAccess {
         self.submitter = submitter
         self.root = root
         self.namespace = namespace
+        quotas = QuotaDivider(core: core, submitter: submitter)
     }
 
     func setHasShards(_ hasShards: Bool) { reconciler.hasShards = hasShards }
@@ -31,25 +30,13 @@ final class PlacementFollower: EnvironmentAccess {
 
     var deadline: Instant {
         min(
-            reconciler.deadline(for: namespace, &core.node, at: now), mustDivideQuotas ? nextDivision : .never
+            reconciler.deadline(for: namespace, &core.node, at: now), quotas.deadline(for: namespace.sharding)
         )
     }
 
     func advance() {
         if let step = reconciler.takeStep(for: namespace, &core.node, at: now) { perform(step) }
-        if mustDivideQuotas, nextDivision <= now { divideQuotas() }
-    }
-
-    private var mustDivideQuotas: Bool {
-        namespace.sharding.count > 1 && core.isLeader && core.keyspace.hasUndividedQuotas
-            && core.acceptsWrites
-    }
-
-    /// The first quota is divided at once, so that the writes which follow it can't take it whole.
-    private func divideQuotas() {
-        nextDivision = now + Self.retryInterval
-        let action: SetQuotaShares = SetQuotaShares { $0.shares = QuotaShares(namespace.sharding) }
-        submitter.submitInternal(.act(AnyAction(action)))
+        quotas.advance(for: namespace.sharding)
     }
 
     private func perform(_ step: ReplicaSetReconciler.Step) {

@@ -29,14 +29,14 @@ package struct QuotaReport: FieldCodable, Equatable {
     private static let steps: Int = 64
 
     fileprivate var name: String = ""
-    fileprivate var group: GroupID = .first
+    fileprivate var shard: ShardID = .first
     package fileprivate(set) var usage: [QuotaUsage] = []
     package init() {}
 
     /// Repeats the values of `old` that have hardly changed, so that few writes cause a report.
     package init(_ quotas: [Quota], of shard: Namespace, at time: WallTime, after old: QuotaReport?) {
         name = shard.name
-        group = shard.group
+        self.shard = shard.shardID
         usage = quotas.filter { $0.spansShards(of: shard.sharding) }.map { quota in
             var entry: QuotaUsage = QuotaUsage()
             entry.id = quota.id
@@ -52,7 +52,7 @@ package struct QuotaReport: FieldCodable, Equatable {
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
-        try f.hidden(&group)
+        try f.hidden(&shard)
         try f.hidden(&usage)
     }
 }
@@ -78,7 +78,7 @@ package struct QuotaTotals {
 
 /// What a shard needs to compute its shares.
 package struct QuotaShares: FieldCodable, Equatable {
-    fileprivate var sharding: Sharding = Sharding()
+    package fileprivate(set) var sharding: Sharding = Sharding()
     package fileprivate(set) var usage: [QuotaUsage] = []
     /// The root group's log index from which the usage was read.
     package var version: UInt64 = 0
@@ -131,14 +131,14 @@ package struct ReportQuotaUsage: Action {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> Acknowledgement {
-        for report in reports where state.namespace(report.name)?.group == report.group {
+        for report in reports where state.namespace(report.name)?.shardID == report.shard {
             state.coordination.set(RowKey(.quotaReport, report.name), report)
         }
         return Acknowledgement()
     }
 }
 
-/// Commits a shard's ``QuotaShares`` in its own group.
+/// Commits a shard's ``QuotaShares`` in its own store.
 package struct SetQuotaShares: Action {
     package static let code: ActionCode = ActionCode(195, 2)
     package var shares: QuotaShares = QuotaShares()
@@ -198,7 +198,7 @@ extension Keyspace {
     /// In the root group, returns a shard's last report.
     package func quotaReport(of shard: Namespace) -> QuotaReport? {
         let report: QuotaReport? = coordination.value(RowKey(.quotaReport, shard.name))
-        return report?.group == shard.group ? report : nil
+        return report?.shard == shard.shardID ? report : nil
     }
 
     mutating func divideQuotas() {

@@ -71,7 +71,7 @@ extension Namespace {
     package var sizeTolerance: Int { maxBytes / sharding.count / Self.sizeSteps }
 }
 
-/// Commits a shard's size limit in its own group.
+/// Commits a shard's size limit in its own store.
 package struct SetSizeLimit: Action {
     package static let code: ActionCode = ActionCode(121, 11)
     package var limit: SizeLimit = SizeLimit()
@@ -139,8 +139,8 @@ extension Keyspace {
     }
 
     /// In the root group, returns the reported sizes of the shards that have a limit.
-    package func reportedUsage() -> [GroupID: Int] {
-        var reports: [GroupID: [Int]] = [:]
+    package func reportedUsage() -> [ShardID: Int] {
+        var reports: [ShardID: [Int]] = [:]
         for member in memberList.active {
             for replica in capacity(of: member.id)?.usage ?? [] {
                 reports[replica.group, default: []].append(replica.bytes)
@@ -148,5 +148,17 @@ extension Keyspace {
         }
         // The median ignores the last report of a node that is down.
         return reports.mapValues { $0.sorted()[$0.count / 2] }
+    }
+
+    /// Whether a node that no longer serves a shard must repeat its last report of the shard's size. Without
+    /// any report, the space that a moving shard uses would be given to the others.
+    package func needsLastUsage(of shard: Namespace, from node: NodeID) -> Bool {
+        guard shard.maxBytes > 0 else { return false }
+        if shard.residence.destination != nil { return true }
+        guard shard.isCarried else { return false }
+        return shard.replica(on: node) != nil
+            || !shard.replicas.contains { replica in
+                capacity(of: replica.node)?.usage.contains { $0.group == shard.shardID } == true
+            }
     }
 }

@@ -17,7 +17,7 @@ final class QuotaController: EnvironmentAccess {
     private let host: NamespaceHost
     private var nextCheck: Instant = .zero
     private var nextReport: Instant = .zero
-    private var nextUpdates: [GroupID: Instant] = [:]
+    private var nextUpdates: [ShardID: Instant] = [:]
 
     init(root: RootReplica, host: NamespaceHost) {
         environment = root.environment
@@ -32,13 +32,16 @@ final class QuotaController: EnvironmentAccess {
         if !nextUpdates.isEmpty { nextUpdates = nextUpdates.filter { now < $0.value } }
         var totals: [String: QuotaTotals] = [:]
         var action: ReportQuotaUsage = ReportQuotaUsage()
-        for replica in host.loops.all where replica.namespace.sharding.count > 1 {
-            guard let (quotas, committed) = replica.statistics.quotas else { continue }
-            let shard: Namespace = replica.namespace
+        let sharded: [OpenReplica] = host.loops.all.filter {
+            ($0.namespace.sharding.count > 1 || $0.namespace.isCarrier) && $0.statistics.isLeader
+        }
+        for open in sharded.flatMap(host.shards) {
+            guard let (quotas, committed) = open.statistics.quotas else { continue }
+            let shard: Namespace = open.entry
             let stored: QuotaReport? = root.core.keyspace.quotaReport(of: shard)
             let report: QuotaReport = QuotaReport(quotas, of: shard, at: wall, after: stored)
             if report.usage != stored?.usage ?? [] { action.reports.append(report) }
-            guard let stored, nextUpdates[shard.group] == nil,
+            guard let stored, nextUpdates[shard.shardID] == nil,
                 !report.usage.isEmpty || !committed.usage.isEmpty
             else { continue }
             let sum: QuotaTotals =
@@ -47,8 +50,8 @@ final class QuotaController: EnvironmentAccess {
             var shares: QuotaShares = QuotaShares(shard.sharding, report: stored, totals: sum)
             shares.version = root.core.keyspace.appliedIndex.rawValue
             guard shares.usage != committed.usage, shares.version > committed.version else { continue }
-            nextUpdates[shard.group] = now + Self.writeInterval
-            host.loops.run(on: replica) { [shares] in $0.submit(SetQuotaShares { $0.shares = shares }) }
+            nextUpdates[shard.shardID] = now + Self.writeInterval
+            host.submit(SetQuotaShares { $0.shares = shares }, to: open)
         }
         guard !action.reports.isEmpty, nextReport <= now, root.core.leaderHint != nil else { return }
         // Usage that is not reported yet counts as free, so the other shards would be given it again.

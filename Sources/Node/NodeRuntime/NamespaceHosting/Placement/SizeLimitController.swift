@@ -22,7 +22,7 @@ final class SizeLimitController: EnvironmentAccess {
     private let host: NamespaceHost
     private var nextCheck: Instant = .zero
     private var hasLimits: Bool = true
-    private var proposals: [GroupID: (version: UInt64, retryAt: Instant)] = [:]
+    private var proposals: [ShardID: (version: UInt64, retryAt: Instant)] = [:]
     private var mutedUntil: [String: Instant] = [:]
 
     init(root: RootReplica, host: NamespaceHost) {
@@ -39,31 +39,32 @@ final class SizeLimitController: EnvironmentAccess {
     /// Needs no deadline, because the root replica's heartbeats wake the event loop.
     func advance() {
         guard nextCheck <= now else { return }
-        let limited: [OpenReplica] = host.loops.all.filter {
-            $0.status.hasSizeLimit || host.catalogue[$0.name]?.maxBytes ?? 0 > 0
-        }
+        let limited: [OpenShard] = host.loops.all.filter {
+            $0.status.hasSizeLimit || $0.namespace.isCarrier || host.catalogue[$0.name]?.maxBytes ?? 0 > 0
+        }.flatMap(host.shards).filter { $0.statistics.sizeLimit.isSet || $0.entry.maxBytes > 0 }
         nextCheck = now + (hasLimits || !limited.isEmpty ? Self.interval : Self.idleInterval)
-        let led: [OpenReplica] = limited.filter(\.statistics.mayLimitSize)
+        let led: [OpenShard] = limited.filter(\.statistics.isLed)
         guard !led.isEmpty else { return }
         proposals = proposals.filter { now < $0.value.retryAt }
         mutedUntil = mutedUntil.filter { now < $0.value }
-        let usage: [GroupID: Int] = root.core.keyspace.reportedUsage()
+        let usage: [ShardID: Int] = root.core.keyspace.reportedUsage()
         var totals: [String: Int] = [:]
         for shard in host.catalogue.values where shard.maxBytes > 0 {
-            totals[shard.baseName, default: 0] += usage[shard.group] ?? 0
+            totals[shard.baseName, default: 0] += usage[shard.shardID] ?? 0
         }
-        for replica in led {
-            let shard: Namespace = replica.namespace
+        for open in led {
+            let shard: Namespace = open.entry
             var limit: SizeLimit = SizeLimit()
             if shard.maxBytes > 0 {
-                let bytes: Int = usage[shard.group] ?? 0
+                // A carried shard may have data before its first report.
+                let bytes: Int = usage[shard.shardID] ?? (shard.isCarried ? open.statistics.storedBytes : 0)
                 limit = SizeLimit(
                     maxBytes: shard.maxBytes, shardCount: shard.sharding.count, shardBytes: bytes,
                     totalBytes: max(bytes, totals[shard.baseName] ?? 0))
             }
             limit.version = root.core.keyspace.appliedIndex.rawValue
-            propose(limit, to: replica)
-            guard mutedUntil[shard.baseName] == nil, stats(of: replica)?.rejectsWrites == true else {
+            propose(limit, to: open)
+            guard mutedUntil[shard.baseName] == nil, stats(of: open)?.rejectsWrites == true else {
                 continue
             }
             mutedUntil[shard.baseName] = now + Self.logInterval
@@ -74,32 +75,35 @@ final class SizeLimitController: EnvironmentAccess {
         }
     }
 
-    private func propose(_ limit: SizeLimit, to replica: OpenReplica) {
-        let committed: SizeLimit = replica.statistics.sizeLimit
+    private func propose(_ limit: SizeLimit, to shard: OpenShard) {
+        let committed: SizeLimit = shard.statistics.sizeLimit
         let isPending: Bool =
-            proposals[replica.directory.group].map { $0.version > committed.version } ?? false
+            proposals[shard.entry.shardID].map { $0.version > committed.version } ?? false
         guard !isPending, limit.version > committed.version,
-            limit.differs(from: committed, by: replica.namespace.sizeTolerance)
+            limit.differs(from: committed, by: shard.entry.sizeTolerance)
         else { return }
-        proposals[replica.directory.group] = (limit.version, now + Self.retryInterval)
-        host.loops.run(on: replica) { $0.submit(SetSizeLimit { $0.limit = limit }) }
+        proposals[shard.entry.shardID] = (limit.version, now + Self.retryInterval)
+        host.submit(SetSizeLimit { $0.limit = limit }, to: shard)
     }
 
     /// One check for each namespace with a replica on this node that is full or nearly so.
     var checks: [NamespaceSizeStats] {
         var byName: [String: NamespaceSizeStats] = [:]
-        for replica in host.loops.all where byName[replica.namespace.baseName]?.rejectsWrites != true {
-            if let stats = stats(of: replica) { byName[replica.namespace.baseName] = stats }
+        for shard in host.loops.all.flatMap(host.shards) {
+            guard let stats = stats(of: shard), byName[shard.entry.baseName]?.rejectsWrites != true else {
+                continue
+            }
+            byName[shard.entry.baseName] = stats
         }
         return Array(byName.values)
     }
 
-    private func stats(of replica: OpenReplica) -> NamespaceSizeStats? {
-        let limit: SizeLimit = replica.statistics.sizeLimit
+    private func stats(of shard: OpenShard) -> NamespaceSizeStats? {
+        let limit: SizeLimit = shard.statistics.sizeLimit
         guard limit.isSet else { return nil }
-        let used: Int = replica.statistics.storedBytes
+        let used: Int = shard.statistics.storedBytes
         var rejectsWrites: Bool = used + limit.otherShards >= limit.maxBytes
-        if let rejected = replica.statistics.rejectedGrowth,
+        if let rejected = shard.statistics.rejectedGrowth,
             wall.milliseconds - rejected.time.milliseconds < Self.rejectionMemory.milliseconds
         {
             rejectsWrites = !limit.admits(rejected.bytes, used: used)
@@ -108,7 +112,7 @@ final class SizeLimitController: EnvironmentAccess {
             return nil
         }
         return NamespaceSizeStats(
-            name: replica.namespace.baseName, maxBytes: limit.maxBytes, usedBytes: used + limit.otherShards,
+            name: shard.entry.baseName, maxBytes: limit.maxBytes, usedBytes: used + limit.otherShards,
             rejectsWrites: rejectsWrites)
     }
 }
