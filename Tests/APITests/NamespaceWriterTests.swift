@@ -19,4 +19,24 @@ import Testing
         json.endObject()
         #expect(try JSONValue(parsing: json.take())["state"]?.string == state)
     }
+
+    @Test func `a shard that moves to another group shows the nodes of the group that has it`() throws {
+        var shard = Namespace()
+        shard.name = "carts.3"
+        shard.group = GroupID(17)
+        shard.replicas = [ReplicaAssignment { ($0.nodeName, $0.isVoter) = ("n1", true) }]
+        shard.isReady = true
+        shard.residence = Residence {
+            ($0.shard, $0.destination, $0.reason) = (GroupID(5), GroupID(18), .memory)
+        }
+        var status = ShardStatus()
+        status.bytes = 42
+        var json = JSONWriter()
+        json.beginObject()
+        NamespaceWriter(statuses: [GroupID(5): status]).writeGroup(shard, to: &json)
+        json.endObject()
+        let value = try JSONValue(parsing: json.take())
+        #expect(value["state"]?.string == "moving" && value["reason"]?.string == "memory")
+        #expect(value["nodes"]?.elements == [.string("n1")] && value["size_bytes"]?.integer == 42)
+    }
 }

@@ -75,8 +75,9 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
         return ([rootLayout] + hosted.map { GroupLayout($0) }).filter { $0.nodes.contains(node) }
     }
 
+    /// Returns the entries of the groups that have a replica on a node.
     func namespaces(on node: NodeID) -> [Namespace] {
-        host.catalogue.values.filter { $0.replica(on: node) != nil }
+        host.groups.values.filter { $0.replica(on: node) != nil }
     }
 
     var localReport: ReplicaReport {
@@ -85,7 +86,7 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
         report.failedLinks = root.core.node.links.filter(\.isFailing).map(\.id)
         report.isReady = isReady
         report.positions = host.loops.all.compactMap(\.statistics.position)
-        report.activities = host.loops.all.map(\.statistics.activity)
+        report.activities = host.loops.all.flatMap(\.statistics.activities)
         return report
     }
 

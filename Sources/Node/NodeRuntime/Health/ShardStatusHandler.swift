@@ -16,6 +16,8 @@ final class ShardStatusHandler: EnvironmentAccess {
     private struct Pending {
         let query: NamespaceQuery
         let namespaces: [[Namespace]]
+        /// The entries that the moving shards will have.
+        let arrivals: [ShardID: Namespace]
         let nodes: Set<NodeID>
         let traits: RequestTraits
         let handle: RequestHandle
@@ -48,10 +50,19 @@ final class ShardStatusHandler: EnvironmentAccess {
         }
         let namespaces: [[Namespace]] = query.namespaces(
             in: permissions.visibleKeyspace(on: handle))
-        let nodes: Set<NodeID> = Set(namespaces.joined().flatMap(\.replicas).map(\.node))
+        var arrivals: [ShardID: Namespace] = [:]
+        for shard in namespaces.joined() {
+            guard let carrier = shard.residence.destination.flatMap({ root.core.keyspace.carrier($0) }) else {
+                continue
+            }
+            arrivals[shard.shardID] = shard.arrived(in: carrier)
+        }
+        let nodes: Set<NodeID> = Set(
+            (Array(namespaces.joined()) + arrivals.values).flatMap(\.replicas).map(\.node))
         pending.append(
             Pending(
-                query: query, namespaces: namespaces, nodes: nodes, traits: traits, handle: handle,
+                query: query, namespaces: namespaces, arrivals: arrivals, nodes: nodes, traits: traits,
+                handle: handle,
                 arrivedAt: now))
         deadline = .zero
     }
@@ -65,8 +76,10 @@ final class ShardStatusHandler: EnvironmentAccess {
     private func finish(_ request: Pending) -> Bool {
         let nodes: [NodeID: NodeObservation] = survey.observe(request.nodes, since: request.arrivedAt)
         guard !nodes.values.contains(.silent) || now - request.arrivedAt >= Self.timeout else { return false }
-        var statuses: [GroupID: ShardStatus] = [:]
-        for shard in request.namespaces.joined() { statuses[shard.group] = Self.status(of: shard, nodes) }
+        var statuses: [ShardID: ShardStatus] = [:]
+        for shard in request.namespaces.joined() {
+            statuses[shard.shardID] = ShardStatus(of: shard, arriving: request.arrivals[shard.shardID], nodes)
+        }
         responder.send(
             request.handle,
             responder.api.render(
@@ -75,20 +88,28 @@ final class ShardStatusHandler: EnvironmentAccess {
                 traits: request.traits, context: root.core.responseContext()))
         return true
     }
+}
 
-    private static func status(of shard: Namespace, _ nodes: [NodeID: NodeObservation]) -> ShardStatus {
+extension ShardStatus {
+    /// `arriving` is the entry that a moving shard will have. It counts once the source has sealed it.
+    init(of shard: Namespace, arriving: Namespace?, _ nodes: [NodeID: NodeObservation]) {
         let reports: [ReplicaReport] = shard.replicas.compactMap { nodes[$0.node]?.report }
-        let voting: Int = reports.count { $0[shard.group].state == .voting }
-        let replicas: [ReplicaActivity] = reports.compactMap {
-            $0.activities.first { $0.group == shard.group }
+        let all: [ReplicaActivity] = reports.flatMap { report in
+            report.activities.filter { $0.group == shard.group || $0.group == shard.shardID }
         }
-        let leader: NodeID? = replicas.filter { $0.leader != nil }.max { $0.term < $1.term }?.leader
-        var status: ShardStatus = ShardStatus()
-        status.bytes = replicas.map(\.bytes).max() ?? 0
-        status.requestsPerSecond = replicas.reduce(0) { $0 + $1.requestsPerSecond }
-        guard shard.servesClients, voting * 2 > shard.voters.count else { return status }
-        status.availability = voting >= shard.replicaCount ? .available : .degraded
-        status.leader = shard.replicas.first { $0.id == leader }?.nodeName
-        return status
+        let copies: [ReplicaActivity] = all.filter { $0.group == shard.shardID }
+        if let arriving, copies.isEmpty, reports.contains(where: { $0[shard.group].state == .voting }) {
+            self.init(of: arriving, arriving: nil, nodes)
+            return
+        }
+        self.init()
+        bytes = copies.map(\.bytes).max() ?? 0
+        requestsPerSecond = copies.reduce(0) { $0 + $1.requestsPerSecond }
+        let voting: Int = reports.count { $0[shard.group].state == .voting }
+        guard shard.servesClients, voting * 2 > shard.voters.count else { return }
+        availability = voting >= shard.replicaCount ? .available : .degraded
+        let latest: ReplicaActivity? = all.filter { $0.group == shard.group && $0.leader != nil }
+            .max { $0.term < $1.term }
+        leader = shard.replicas.first { $0.id == latest?.leader }?.nodeName
     }
 }

@@ -70,7 +70,7 @@ extension Keyspace {
 
 extension HTTPAPI {
     package func render(
-        _ query: NamespaceQuery, _ namespaces: [[Namespace]], statuses: [GroupID: ShardStatus],
+        _ query: NamespaceQuery, _ namespaces: [[Namespace]], statuses: [ShardID: ShardStatus],
         in keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard query.isAllowed(with: keyspace.visibleNamespaces) else {
@@ -91,8 +91,8 @@ extension HTTPAPI {
                 json.beginObject()
                 writer.write(shards, withGroups: true, to: &json)
                 if shards[0].maxBytes > 0 {
-                    let usage: [GroupID: Int] = keyspace.reportedUsage()
-                    json.field("used_bytes", shards.compactMap { usage[$0.group] }.reduce(0, +))
+                    let usage: [ShardID: Int] = keyspace.reportedUsage()
+                    json.field("used_bytes", shards.compactMap { usage[$0.shardID] }.reduce(0, +))
                 }
                 json.endObject()
             }

@@ -17,7 +17,7 @@ package struct ShardStatus: Sendable {
 /// Renders the entries of the catalogue.
 struct NamespaceWriter {
     /// Empty unless the client has asked for the health.
-    var statuses: [GroupID: ShardStatus] = [:]
+    var statuses: [ShardID: ShardStatus] = [:]
 
     /// Describes a namespace, given its catalogue entries, or a single shard.
     func write(_ shards: [Namespace], withGroups: Bool = false, to json: inout JSONWriter) {
@@ -47,10 +47,56 @@ struct NamespaceWriter {
     }
 
     func writeGroup(_ entry: Namespace, to json: inout JSONWriter) {
-        json.field("name", entry.name)
+        json.field("name", entry.isCarrier ? entry.baseName : entry.name)
         writeReplicas(of: [entry], to: &json)
-        if entry.hasUnfinishedMove { json.field("reason", "\(entry.moveReason)") }
+        if entry.residence.destination != nil {
+            json.field("reason", "\(entry.residence.reason)")
+        } else if entry.hasUnfinishedMove || entry.isCarrier {
+            json.field("reason", "\(entry.moveReason)")
+        }
         json.field("group", entry.group.rawValue)
+    }
+
+    /// Lists the groups whose replicas are changing, new carriers, and the shards that change their group.
+    func writeMoves(of keyspace: Keyspace, to json: inout JSONWriter) {
+        let shards: [Namespace] = keyspace.namespaces()
+        json.beginArray()
+        for group in keyspace.groups() where group.hasUnfinishedMove || group.isCarrier && !group.isReady {
+            var entry: Namespace = group
+            // The move of its shard is listed separately.
+            entry.residence.destination = nil
+            json.beginObject()
+            writeGroup(entry, to: &json)
+            if group.isCarrier { json.field("shards", shards.filter { $0.group == group.group }.map(\.name)) }
+            json.endObject()
+        }
+        for shard in shards {
+            guard let destination = shard.residence.destination.flatMap(keyspace.carrier) else { continue }
+            writeMove(of: shard, to: destination, &json)
+        }
+        json.endArray()
+    }
+
+    /// Shows the change of nodes like that of a group's replicas.
+    private func writeMove(of shard: Namespace, to destination: Namespace, _ json: inout JSONWriter) {
+        let old: [String] = shard.desiredReplicas.map(\.nodeName)
+        let new: [String] = destination.desiredReplicas.map(\.nodeName)
+        json.beginObject()
+        json.field("name", shard.name)
+        json.field("state", "moving")
+        json.field("nodes", new)
+        json.field("joining", new.filter { !old.contains($0) })
+        json.field("leaving", old.filter { !new.contains($0) })
+        json.field("reason", "\(shard.residence.reason)")
+        json.field("group", shard.group.rawValue)
+        for (name, group, nodes) in [("source", shard.group, old), ("destination", destination.group, new)] {
+            json.name(name)
+            json.beginObject()
+            json.field("group", group.rawValue)
+            json.field("nodes", nodes)
+            json.endObject()
+        }
+        json.endObject()
     }
 
     private func writeReplicas(of shards: [Namespace], to json: inout JSONWriter) {
@@ -59,7 +105,7 @@ struct NamespaceWriter {
             return shards.flatMap(\.replicas).filter { isListed($0) && seen.insert($0.node).inserted }
                 .sorted { $0.node < $1.node }.map(\.nodeName)
         }
-        let isMoving = shards.contains(where: \.hasUnfinishedMove)
+        let isMoving = shards.contains(where: \.isRelocating)
         let state: String =
             shards.contains(where: \.isRestoring) ? "restoring" : isMoving ? "moving" : "ready"
         json.field("state", shards.allSatisfy(\.isReady) ? state : "creating")
@@ -70,7 +116,7 @@ struct NamespaceWriter {
     }
 
     private func writeStatus(of shards: [Namespace], to json: inout JSONWriter) {
-        let all: [ShardStatus] = shards.compactMap { statuses[$0.group] }
+        let all: [ShardStatus] = shards.compactMap { statuses[$0.shardID] }
         guard let worst = ShardStatus.Availability.allCases.first(where: all.map(\.availability).contains)
         else { return }
         json.field("availability", worst.rawValue)
@@ -83,4 +129,6 @@ struct NamespaceWriter {
 extension Namespace {
     /// Also true in a move's last step, when only the Raft configuration still lists the old replicas.
     package var hasUnfinishedMove: Bool { isMoving || isReady && !isSettled }
+    /// Whether the shard's replicas are moving, or the shard is moving to another group.
+    package var isRelocating: Bool { hasUnfinishedMove || residence.destination != nil }
 }

@@ -103,9 +103,8 @@ extension RouteEntry {
     }
 
     private static func writePlacement(of keyspace: Keyspace, to json: inout JSONWriter) {
-        let namespaces = keyspace.namespaces()
         var counts: [NodeID: Int] = [:]
-        for replica in namespaces.flatMap(\.replicas) { counts[replica.node, default: 0] += 1 }
+        for replica in keyspace.groups().flatMap(\.replicas) { counts[replica.node, default: 0] += 1 }
         write(keyspace.placementSettings, to: &json)
         json.name("nodes")
         json.beginArray()
@@ -128,12 +127,6 @@ extension RouteEntry {
         }
         json.endArray()
         json.name("moves")
-        json.beginArray()
-        for namespace in namespaces where namespace.hasUnfinishedMove {
-            json.beginObject()
-            NamespaceWriter().writeGroup(namespace, to: &json)
-            json.endObject()
-        }
-        json.endArray()
+        NamespaceWriter().writeMoves(of: keyspace, to: &json)
     }
 }

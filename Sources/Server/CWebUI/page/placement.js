@@ -1,4 +1,4 @@
-// The placement view: a grid of nodes by Raft groups, and the moves in progress. It reads only the catalogue
+// The placement view: a grid of nodes by shards, and the moves in progress. It reads only the catalogue
 // in the default namespace, because a request inside another namespace would keep that group awake.
 
 import { look, Refusal } from "./api.js";
@@ -229,9 +229,16 @@ function replicaCell(group, node) {
     return h(`td.replica.${state}`, { title: label, "aria-label": label }, replicaStates[state][0]);
 }
 
+/// Adds the groups to a move's name where that alone does not identify it.
+function labelled(move) {
+    const { name, group, shards, destination } = move;
+    if (destination) return { ...move, name: `${name} (group ${group} to ${destination.group})` };
+    return shards ? { ...move, name: `${name} (group ${group})` } : move;
+}
+
 function moves() {
     const rows = movePager
-        .page(placement.moves, ({ name }) => name)
+        .page(placement.moves.map(labelled), ({ name }) => name)
         .map(({ name, leaving, joining, reason }) =>
             h(
                 "tr",

@@ -26,7 +26,7 @@ package struct GroupLayout: Sendable, Equatable {
 extension GroupLayout {
     package init(_ namespace: Namespace) {
         self.init(
-            name: namespace.name, group: namespace.group, voters: namespace.voters.map(\.node),
+            name: namespace.groupLabel, group: namespace.group, voters: namespace.voters.map(\.node),
             desired: namespace.desiredReplicas.map(\.node))
     }
 
@@ -38,4 +38,9 @@ extension GroupLayout {
             voters: configuration.isJoint ? configuration.outgoing : configuration.voters,
             desired: desired.isEmpty ? configuration.voters : desired)
     }
+}
+
+extension Namespace {
+    /// Names the entry's group for an operator, who knows no carrier by its name.
+    package var groupLabel: String { isCarrier ? "\(baseName) (group \(group))" : name }
 }

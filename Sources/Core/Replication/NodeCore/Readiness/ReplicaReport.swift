@@ -98,8 +98,9 @@ package struct ReplicaDetails: FieldCodable, Equatable {
     }
 }
 
-/// What `parley ns show` reports about a replica.
+/// What `parley ns show` reports about a replica, or about a shard that it carries.
 package struct ReplicaActivity: FieldCodable, Equatable {
+    /// For a carried shard, its ID. Only the activity of its carrier has a term and a leader.
     package var group: GroupID = .first
     package var term: Term = .zero
     package var leader: NodeID?
