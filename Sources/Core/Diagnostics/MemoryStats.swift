@@ -47,7 +47,8 @@ package struct MemoryStats: DiagnosticCheck {
             "history": compaction,
             "keys": "curl '\(url)/kv?delimiter=/'  # then delete keys, or raise --memory-limit",
             "tasks": "curl '\(url)/tasks?state=ready'  # then start workers, or cancel tasks",
-            "namespaces": "curl '\(url)/ns'  # then delete data, or move replicas to other nodes",
+            "namespaces": "curl '\(url)/ns?health'  # then delete data, or add hosts; a namespace that "
+                + "outgrows one machine needs more shards",
             "jobs": "curl '\(url)/jobs'  # then finish or cancel jobs",
             "queues": "curl '\(url)/queues'  # then consume, purge or delete queues",
             "topics": "curl '\(url)/topics'  # then lower their max_bytes, or delete topics",

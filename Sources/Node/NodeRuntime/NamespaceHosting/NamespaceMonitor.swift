@@ -20,6 +20,8 @@ final class NamespaceMonitor: EnvironmentAccess {
     private let sizeLimits: SizeLimitController
     /// When the doctor first saw each version of a namespace that is being created or moved.
     private var changes: [GroupID: (version: UInt64, since: Instant)] = [:]
+    /// When this node first saw each shard's current move to another group.
+    private var shardMoves: [ShardID: (epoch: UInt64, since: Instant)] = [:]
 
     init(
         root: RootReplica, host: NamespaceHost, relay: RelayService, ports: PortMonitor,
@@ -28,6 +30,15 @@ final class NamespaceMonitor: EnvironmentAccess {
         (environment, self.root, self.host, self.relay) = (root.environment, root, host, relay)
         self.ports = ports
         self.sizeLimits = sizeLimits
+    }
+
+    func catalogueChanged() {
+        let previous: [ShardID: (epoch: UInt64, since: Instant)] = exchange(&shardMoves, with: [:])
+        for shard in host.catalogue.values where shard.residence.destination != nil {
+            let epoch: UInt64 = shard.residence.lastEpoch
+            shardMoves[shard.shardID] =
+                previous[shard.shardID].flatMap { $0.epoch == epoch ? $0 : nil } ?? (epoch, now)
+        }
     }
 
     private var replicas: [ReplicaStatistics] { host.loops.all.map(\.statistics) }
@@ -45,7 +56,7 @@ final class NamespaceMonitor: EnvironmentAccess {
         counts.failedBackups = replicas.count(where: \.hasFailedBackup) + host.finalBackups.failures.count
         counts.backupLag = host.backupLag
         counts.quiescent = host.loops.all.count(where: \.status.isQuiescent)
-        counts.moving = host.catalogue.values.count(where: \.hasUnfinishedMove)
+        counts.moving = host.catalogue.values.count(where: \.isRelocating)
         counts.relayed = relay.client.callCount
         counts.unavailablePorts = ports.checks.count
         counts.full = sizeLimits.checks.count(where: \.rejectsWrites)
@@ -71,23 +82,39 @@ final class NamespaceMonitor: EnvironmentAccess {
 
     func checks() -> [any DiagnosticCheck] {
         let live = root.replica.health.liveNodes
-        let groups = Set(host.catalogue.values.map(\.group))
-        changes = changes.filter { groups.contains($0.key) }
+        changes = changes.filter { host.groups[$0.key] != nil }
         // Each node reports on the groups that it hosts, and the leader on all, because a group may have no
         // node left that could.
         let isLeader = root.core.isLeader
         // While its disk hangs, a follower's catalogue may list replicas that have been moved.
         let isCurrent: Bool = !account.ledger.isDiskStalled
-        let entries = host.catalogue.values.filter {
-            isLeader || isCurrent && $0.replica(on: memberList.localID) != nil
+        func isReported(_ entry: Namespace) -> Bool {
+            isLeader || isCurrent && entry.replica(on: memberList.localID) != nil
+        }
+        let entries: [Namespace] = host.groups.values.filter(isReported)
+        let carried: [GroupID: [Namespace]] = Dictionary(
+            grouping: host.catalogue.values.filter(\.isCarried), by: \.group)
+        let moves: [any DiagnosticCheck] = host.catalogue.values.filter(isReported).compactMap {
+            moveStats(of: $0, live: live)
         }
         let checks: [any DiagnosticCheck] =
-            entries.map { stats(of: $0, live: live) }
+            entries.map { stats(of: $0, carrying: carried[$0.group] ?? [], live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
             + replicas.flatMap(\.checks) + host.finalBackups.failures + ports.checks
+        // A group's findings concern each of its shards, through which commands reach it.
         let shards: [any DiagnosticCheck] = ShardStats.summarize(
-            host.loops.all.map { ($0.name, $0.statistics.findings) })
-        return checks + sizeLimits.checks + shards + (isLeader ? [zoneStats()] : [])
+            replicas.flatMap { replica in replica.shards.map { ($0.name, $0.findings + replica.findings) } })
+        return checks + moves + sizeLimits.checks + shards + (isLeader ? [zoneStats()] : [])
+    }
+
+    private func moveStats(of shard: Namespace, live: Set<NodeID>) -> ShardMoveStats? {
+        guard let arrived = host.destination(of: shard) else { return nil }
+        var stats: ShardMoveStats = ShardMoveStats(
+            shard: shard.name, destination: arrived.voters.map(\.nodeName),
+            duration: now - (shardMoves[shard.shardID]?.since ?? now))
+        stats.unreachable = arrived.voters.filter { !live.contains($0.node) }.map(\.nodeName)
+        stats.isSealed = host.loops[shard.group]?.status.shards.hasSealed(shard) == true
+        return stats
     }
 
     private func zoneStats() -> ZoneStats {
@@ -106,8 +133,8 @@ final class NamespaceMonitor: EnvironmentAccess {
         add(
             Namespace.defaultName, voters: members.filter { $0.role == .voter }.map(\.id),
             leaderZone: keyspace.placementSettings.leaderZone)
-        for entry in host.catalogue.values where entry.isSettled {
-            add(entry.name, voters: entry.voters.map(\.node), leaderZone: entry.leaderZone)
+        for entry in host.groups.values where entry.isSettled {
+            add(entry.groupLabel, voters: entry.voters.map(\.node), leaderZone: entry.leaderZone)
         }
         return stats
     }
@@ -119,20 +146,33 @@ final class NamespaceMonitor: EnvironmentAccess {
         for member in members {
             let placement = keyspace.placement(of: member.id)
             guard placement.isDraining else { continue }
-            let hosted = host.catalogue.values.filter { $0.replica(on: member.id) != nil }
-            if !hosted.isEmpty, hosted.allSatisfy(\.isSettled) { stats.stalledDrains.append(member.name) }
+            let hosted = host.groups.values.filter { $0.replica(on: member.id) != nil }
+            let isShardLeaving: Bool = host.catalogue.values.contains {
+                $0.residence.destination != nil && $0.replica(on: member.id) != nil
+            }
+            if !hosted.isEmpty, hosted.allSatisfy(\.isSettled), !isShardLeaving {
+                stats.stalledDrains.append(member.name)
+            }
         }
         stats.isPaused = keyspace.placementSettings.isPaused
         let unreachable: Set<NodeID> = Set(members.map(\.id)).subtracting(live)
         stats.suspendsRepairs =
             members.count > 3
             && PlacementPlanner.suspendsRepairs(
-                unreachable: unreachable, of: members.count, hosting: host.catalogue.values)
+                unreachable: unreachable, of: members.count, hosting: host.groups.values)
         return stats
     }
 
-    private func stats(of namespace: Namespace, live: Set<NodeID>) -> NamespaceStats {
-        var stats = NamespaceStats(name: namespace.name, requestedReplicas: namespace.replicaCount)
+    private func stats(of namespace: Namespace, carrying shards: [Namespace], live: Set<NodeID>)
+        -> NamespaceStats
+    {
+        var stats: NamespaceStats = NamespaceStats(
+            name: namespace.isCarrier ? namespace.baseName : namespace.name,
+            requestedReplicas: namespace.replicaCount)
+        if namespace.isCarrier {
+            let names: [String] = shards.map(\.name).sorted { ($0.utf8.count, $0) < ($1.utf8.count, $1) }
+            stats.carrier = (Int(namespace.group.rawValue), names)
+        }
         stats.isRestoring = namespace.isRestoring
         stats.awaitsHosts = namespace.awaitsHosts
         stats.voters = namespace.voters.map(\.nodeName)
@@ -142,7 +182,7 @@ final class NamespaceMonitor: EnvironmentAccess {
             changes[namespace.group] = (namespace.version, now)
         }
         stats.changeDuration =
-            namespace.isReady
+            namespace.isReady || namespace.isCarrier && shards.isEmpty
             ? now - (changes[namespace.group]?.since ?? now)
             : .milliseconds(Int(wall.milliseconds - namespace.createdAt.milliseconds))
         guard let directory = host.directory(of: namespace) else { return stats }
