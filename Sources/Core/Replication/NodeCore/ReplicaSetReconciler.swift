@@ -57,7 +57,9 @@ package struct ReplicaSetReconciler {
             && node.replica.raft.configurationIndex <= node.replica.keyspace.appliedIndex
             && node.membershipStep(at: now) == .done
         // A new namespace takes no writes before its size limit is in force.
-        if !namespace.servesClients, namespace.maxBytes > 0, !node.replica.keyspace.sizeLimit.isSet {
+        if !namespace.servesClients, namespace.maxBytes > 0, !namespace.isCarrier,
+            !node.replica.keyspace.sizeLimit.isSet
+        {
             return nil
         }
         guard isDone, hasShards, node.replica.raft.transferTarget == nil else { return nil }

@@ -19,22 +19,29 @@ package enum MemoryCategory: String, CaseIterable, Sendable {
     case inboxes, responses
     /// Connections, the runtime, and freed memory that the allocator still holds.
     case other
+
+    /// The position in `allCases`. Hashing or comparing a category would use its name, which is slow.
+    fileprivate var index: Int { Int(unsafe unsafeBitCast(self, to: UInt8.self)) }
 }
 
 /// Estimated bytes by category.
 package struct MemoryUsage: Sendable, Equatable {
-    private var bytes: [MemoryCategory: Int] = [:]
+    private static let zeros: [Int] = MemoryCategory.allCases.map { _ in 0 }
+
+    private var bytes: [Int] = MemoryUsage.zeros
 
     package init() {}
 
     package subscript(category: MemoryCategory) -> Int {
-        get { bytes[category] ?? 0 }
-        set { bytes[category] = newValue }
+        get { bytes[category.index] }
+        set { bytes[category.index] = newValue }
     }
 
-    mutating func add(_ other: MemoryUsage) { bytes.merge(other.bytes, uniquingKeysWith: +) }
+    mutating func add(_ other: MemoryUsage) {
+        for index in bytes.indices { bytes[index] += other.bytes[index] }
+    }
 
-    package var total: Int { bytes.values.reduce(0, +) }
+    package var total: Int { bytes.reduce(0, +) }
 }
 
 /// The memory that coordination rows use, by category. It is computed from the rows alone and is equal on all

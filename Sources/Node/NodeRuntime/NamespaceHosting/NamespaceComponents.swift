@@ -27,6 +27,7 @@ final class NamespaceComponents {
     private let sizeLimits: SizeLimitController
     private let quotas: QuotaController
     private let monitor: NamespaceMonitor
+    private let advisor: GrowthAdvisor
     private let backups: BackupComponents
     private let courier: ShardCourier
 
@@ -67,6 +68,7 @@ final class NamespaceComponents {
         quotas = QuotaController(root: root, host: host)
         monitor = NamespaceMonitor(
             root: root, host: host, relay: relay, ports: ports.monitor, sizeLimits: sizeLimits)
+        advisor = GrowthAdvisor(root: root, host: host, calls: calls, sharesGroups: false)
         let survey: ReplicaSurvey = ReplicaSurvey(
             root: root, peerChannel: base.peerChannel, responder: base.responder, host: host,
             validator: replica.network.validator, peerSender: replica.network.peerSender)
@@ -98,12 +100,14 @@ final class NamespaceComponents {
         evictor.onRecovery = balancer.begin
         host.onCatalogueChanged = {
             [
-                unowned router, unowned controller, unowned sizeLimits, unowned backups, unowned balancer
+                unowned router, unowned controller, unowned sizeLimits, unowned backups, unowned balancer,
+                unowned monitor
             ] in
             balancer.catalogueChanged()
             router.retrySoon()
             controller.catalogueChanged()
             sizeLimits.catalogueChanged()
+            monitor.catalogueChanged()
             backups.catalogueChanged()
         }
         host.loops.onReport = { [unowned self] in handle($0) }
@@ -112,8 +116,9 @@ final class NamespaceComponents {
         replica.drain.areDependentsDrained = { [unowned host, unowned relay] in
             host.isDrained && relay.isIdle
         }
-        components.collector.namespaceChecks = { [unowned monitor, unowned ranking, unowned backups] in
-            monitor.checks() + ranking.checks + backups.location.checks
+        components.collector.namespaceChecks = {
+            [unowned monitor, unowned advisor, unowned ranking, unowned backups] in
+            monitor.checks() + advisor.checks + ranking.checks + backups.location.checks
         }
         components.collector.namespaceRejections = { [unowned monitor] in monitor.rejections }
         replica.operations.exporter.namespaceCounts = { [unowned monitor, unowned backups] in

@@ -21,7 +21,9 @@ package struct ResourcePressure: Equatable, Sendable {
 
     /// Returns a description for the clients and operators of a namespace, which is nil for the default one.
     package func message(in namespace: String?) -> String {
-        let compact: String = "POST \(namespace.map { "/ns/\($0)" } ?? "")/compact?keep=1"
+        // Clients can't address a group that carries shards.
+        let store: String? = namespace.map { $0.contains("@") ? "\($0.prefix { $0 != "@" }).SHARD" : $0 }
+        let compact: String = "POST \(store.map { "/ns/\($0)" } ?? "")/compact?keep=1"
         return switch kind {
         case .memory:
             "\(node) uses \(mebibytes(current)) of its memory limit of \(mebibytes(threshold)) "

@@ -90,8 +90,8 @@ package final class NamespaceReplica: EnvironmentAccess {
         placement = PlacementFollower(
             core: base.core, submitter: base.submitter, root: root, namespace: namespace)
         observer = ReplicaObserver(
-            core: base.core, exporter: components.operations.exporter, watches: components.handlers.watches,
-            admission: base.admission, consistency: components.operations.consistency,
+            core: base.core, exporter: components.operations.exporter,
+            consistency: components.operations.consistency,
             observers: ReplicaObserver.Observers(
                 doctor: base.doctor, metrics: base.metrics, trail: base.trail, health: base.health))
 

@@ -37,7 +37,7 @@ final class ReplicaLoop {
         var deadline: Instant { min(replica.deadline, isOutdated ? nextPublication : .never) }
     }
 
-    /// The statistics are published less often the more replicas there are.
+    /// The statistics are published less often the more replicas or shards there are.
     private static let publishIntervalPerReplica: Instant.TimeAmount = .milliseconds(25)
     private static let maxPublishInterval: Instant.TimeAmount = .milliseconds(400)
     private static let closeInterval: Instant.TimeAmount = .milliseconds(20)
@@ -290,9 +290,11 @@ final class ReplicaLoop {
     }
 
     private func publish(_ entry: Entry) {
-        entry.statistics.value = ReplicaStatistics(of: entry.replica)
+        let statistics: ReplicaStatistics = ReplicaStatistics(of: entry.replica)
+        let count: Int = max(entries.count, statistics.shards.count)
+        entry.statistics.value = statistics
         entry.nextPublication =
-            shared.clock.now + min(Self.publishIntervalPerReplica * entries.count, Self.maxPublishInterval)
+            shared.clock.now + min(Self.publishIntervalPerReplica * count, Self.maxPublishInterval)
         entry.isOutdated = false
     }
 

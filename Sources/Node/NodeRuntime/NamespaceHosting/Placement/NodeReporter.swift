@@ -82,7 +82,7 @@ final class NodeReporter: EnvironmentAccess {
         var report: NodeReport = NodeReport()
         report.zone = configuration.zone
         report.ports = configuration.namespacePorts
-        report.replicas = sizes(of: host.loops.all) { $0.memoryBytes }
+        report.replicas = memorySizes(of: host.loops.all)
         // The last measurement may predate a replica that has just been loaded.
         report.memoryUsed = max(resources.usedMemory, report.replicas.reduce(0) { $0 + $1.bytes })
         report.memoryLimit = environment.memoryBudget.limit
@@ -98,21 +98,15 @@ final class NodeReporter: EnvironmentAccess {
             descriptors: ProcessLimits.raiseDescriptorLimit(0) - configuration.threadDescriptors)
         capacity.replicaMemory = Self.replicaMemory
         capacity.replicaDisk = Self.replicaDisk
-        capacity.usage = sizes(
-            of: host.loops.all.filter { $0.namespace.maxBytes > 0 && $0.status.acceptsClients }
-        ) {
-            $0.storedBytes
-        }
+        capacity.usage = host.limitedSizes(in: root.core.keyspace)
         return capacity
     }
 
-    private func sizes(of replicas: [OpenReplica], _ bytes: (ReplicaStatistics) -> Int)
-        -> [NodeReport.ReplicaSize]
-    {
+    private func memorySizes(of replicas: [OpenReplica]) -> [NodeReport.ReplicaSize] {
         replicas.map { replica in
             NodeReport.ReplicaSize {
                 $0.group = replica.directory.group
-                $0.bytes = bytes(replica.statistics)
+                $0.bytes = replica.statistics.memoryBytes
             }
         }
         .sorted { $0.group < $1.group }
@@ -131,7 +125,7 @@ final class NodeReporter: EnvironmentAccess {
     private func differsFromStored(_ new: NodeCapacity) -> Bool {
         guard let old = root.core.keyspace.capacity(of: memberList.localID) else { return true }
         let hasSameUsage: Bool = new.usage.elementsEqual(old.usage) { new, old in
-            let tolerance: Int = host.loops[new.group]?.namespace.sizeTolerance ?? 0
+            let tolerance: Int = host.shard(withID: new.group)?.sizeTolerance ?? 0
             return new.group == old.group && abs(new.bytes - old.bytes) <= tolerance
         }
         return !hasSameUsage || new.maxReplicas != old.maxReplicas

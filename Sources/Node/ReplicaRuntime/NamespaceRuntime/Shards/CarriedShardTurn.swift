@@ -19,6 +19,7 @@ final class CarriedShardTurn: EffectPerformer {
     private let resources: ResourceLimitEnforcer
     private let limiter: StoreLimiter
     private let evictor: ClientEvictor
+    private var quotas: QuotaDivider
 
     /// The number of the group's turn in which the shard was last touched.
     private var touchedIn: UInt64 = 0
@@ -41,6 +42,7 @@ final class CarriedShardTurn: EffectPerformer {
         self.group = group
         self.resources = resources
         limiter = StoreLimiter(core: base.core, submitter: base.submitter)
+        quotas = QuotaDivider(core: base.core, submitter: base.submitter)
         evictor = ClientEvictor(
             core: base.core, streams: base.streams, responder: base.responder,
             reaper: components.handlers.reaper)
@@ -80,6 +82,7 @@ final class CarriedShardTurn: EffectPerformer {
         guard nextLimitCheck <= shard.now else { return }
         nextLimitCheck = shard.now + ResourceMonitor.checkInterval
         resources.enforceLimits(of: limiter)
+        quotas.advance(for: shard.entry.sharding)
     }
 
     /// `drain` is that of the group. The shard sleeps until `latest` at most.

@@ -14,6 +14,7 @@ package final class HostedShard: EnvironmentAccess {
     package var entry: Namespace
     let components: ShardComponents
     let mirror: AccessMirror
+    let observer: ShardObserver = ShardObserver()
     /// The requests that may become holds, by connection slot. A hold that outlives the shard's stay here
     /// needs its credentials.
     private var holdRequests: [UInt32: Request] = [:]
@@ -37,6 +38,10 @@ package final class HostedShard: EnvironmentAccess {
     package var backups: BackupCoordinator { components.store.backups }
     /// The number of calls that the shard has admitted.
     package var callCount: Int { components.base.admission.scheduler.callCount }
+    var watchCounts: (behind: Int, open: Int) { components.handlers.watches.counts }
+    var exporter: MetricsExporter { components.store.exporter }
+    var submitter: CommandSubmitter { components.base.submitter }
+    var trail: TransitionLog { components.base.trail }
     var isIdle: Bool { components.handlers.isIdle }
     var hasHolds: Bool { !components.handlers.holds.isEmpty }
 
