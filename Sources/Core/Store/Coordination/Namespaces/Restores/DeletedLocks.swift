@@ -1,15 +1,18 @@
 // The holders of a deleted or replaced group's locks learn of the loss only at their next renewal. So its
-// nodes report the locks once their replicas have closed, and a successor starts only after that.
+// nodes report the locks once their replicas have closed, and a successor starts only after that. A
+// carrier that goes on fences the shard instead, and one report of that last state suffices.
 
 package import Primitives
 
-/// The locks of one group that has left the catalogue.
+/// The locks that one group has granted in a store that has left the catalogue.
 package struct DeletedLocks: FieldCodable, Equatable {
     /// For how long the record waits for a node that is down. Changing it would make replicas diverge.
     fileprivate static let reportTimeout: Int64 = 86_400_000
 
     package fileprivate(set) var name: String = ""
     package fileprivate(set) var group: GroupID = .first
+    /// Zero for the group's own store.
+    package fileprivate(set) var shard: ShardID = .zero
     fileprivate var sharding: Sharding = Sharding()
     /// The nodes that have yet to report the locks of their replicas.
     package fileprivate(set) var awaitedNodes: [NodeID] = []
@@ -31,7 +34,7 @@ package struct DeletedLocks: FieldCodable, Equatable {
         try f.hidden(&oldVoters)
         try f.hidden(&newVoters)
         try f.hidden(&reporters)
-        try f.hidden(&isInherited)
+        try f.hidden(&isInherited, extendedBy: &shard, unless: .zero)
         try f.hidden(&delay)
         try f.hidden(&timer)
     }
@@ -40,6 +43,9 @@ package struct DeletedLocks: FieldCodable, Equatable {
     package var isComplete: Bool {
         [oldVoters, newVoters].allSatisfy { $0.count(where: reporters.contains) * 2 >= $0.count }
     }
+
+    /// Whether the shard's carrier must fence it, unless that leaves the catalogue too.
+    package var awaitsFence: Bool { shard != .zero && !awaitedNodes.isEmpty }
 
     /// Returns the nodes whose replicas may still be open, if they are enough to commit a write.
     fileprivate func openQuorum(among members: ClusterMembers) -> [NodeID] {
@@ -52,8 +58,10 @@ package struct DeletedLocks: FieldCodable, Equatable {
     /// With another layout, a lock may belong to any shard.
     fileprivate func precedes(_ entry: Namespace) -> Bool { entry.sharding != sharding || entry.name == name }
 
-    fileprivate static func row(of name: String, _ group: GroupID) -> RowKey {
-        RowKey(.deletedLocks, Namespace.split(name).namespace, UInt64(group.rawValue))
+    fileprivate static func row(of name: String, _ group: GroupID, _ shard: ShardID) -> RowKey {
+        let namespace: String = Namespace.split(name).namespace
+        guard shard != .zero else { return RowKey(.deletedLocks, namespace, UInt64(group.rawValue)) }
+        return RowKey(.deletedLocks, namespace, "shard \(shard) in \(group)".utf8)
     }
 }
 
@@ -62,25 +70,34 @@ package struct ReportDeletedLocks: Action {
     package static let code: ActionCode = ActionCode(121, 17)
     private var name: String = ""
     private var group: GroupID = .first
+    private var shard: ShardID = .zero
     private var node: NodeID = .zero
     private var delay: LockDelay = LockDelay()
     private var hasData: Bool = false
+    private var isFenced: Bool = false
     package init() {}
 
     /// `hasData` is false if the replica may have lost entries that it had acknowledged.
     package init(_ delay: LockDelay, hasData: Bool, for record: DeletedLocks, from node: NodeID) {
         name = record.name
         group = record.group
+        shard = record.shard
         self.node = node
         self.delay = delay
         self.hasData = hasData
+    }
+
+    /// Reports the state in which a carrier has fenced the shard, which is the same on all of its replicas.
+    package init(_ delay: LockDelay, ofFenced record: DeletedLocks) {
+        self.init(delay, hasData: false, for: record, from: .zero)
+        isFenced = true
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
         try f.hidden(&group)
         try f.hidden(&node)
-        try f.hidden(&hasData)
+        try f.hidden(&hasData, extendedBy: &shard, unless: .zero, and: &isFenced, unless: false)
         try f.hidden(&delay)
     }
 
@@ -89,8 +106,13 @@ package struct ReportDeletedLocks: Action {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
-        guard var record: DeletedLocks = state.coordination.value(DeletedLocks.row(of: name, group)) else {
-            return NamespaceChange()
+        let row: RowKey = DeletedLocks.row(of: name, group, shard)
+        guard var record: DeletedLocks = state.coordination.value(row) else { return NamespaceChange() }
+        if isFenced {
+            record.awaitedNodes = []
+            record.reporters = Set(record.oldVoters + record.newVoters).sorted()
+            // The carrier may drop the shard now.
+            state.coordination.notifications.append(.changed(RowKey(.carrier, group.rawValue)))
         }
         record.awaitedNodes.removeAll { $0 == node }
         if hasData, !record.reporters.contains(node) { record.reporters.append(node) }
@@ -107,7 +129,8 @@ package struct ReportDeletedLocks: Action {
         for var entry in state.shards(of: Namespace.split(name).namespace)
         where record.precedes(entry) {
             entry.restored.lockDelay.formUnion(added)
-            // A group adopts the delay together with a version of its replicas.
+            // A group adopts the delay together with a version of its replicas. A carried shard has no
+            // version of its own, and gets ``DelayShardLocks``.
             entry.version += 1
             state.set(entry)
         }
@@ -138,8 +161,10 @@ package struct InheritLocks: Action {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         let shards: [Namespace] = state.shards(of: name)
-        let heirs: [Namespace] = shards.filter(\.restored.awaitsLocks)
-        guard heirs.map(\.group).max() == group, let layout = heirs.first?.sharding else {
+        let waiting: [Namespace] = (shards + state.carriers(of: name)).filter(\.restored.awaitsLocks)
+        let groups: Set<GroupID> = Set(waiting.map(\.group))
+        let heirs: [Namespace] = shards.filter { groups.contains($0.group) }
+        guard groups.max() == group, let layout = (heirs.first ?? shards.first)?.sharding else {
             return NamespaceChange()
         }
         var own: [String: LockDelay] = [:]
@@ -173,10 +198,16 @@ package struct InheritLocks: Action {
             }
         }
         var longest: (all: Int64, long: Int64) = (0, 0)
-        for var entry in heirs {
+        let carriers: Set<GroupID> = Set(waiting.filter(\.isCarrier).map(\.group))
+        for var entry in waiting {
             entry.restored.awaitsLocks = false
-            entry.restored.lockDelay = common
-            entry.restored.lockDelay.formUnion(own[entry.name] ?? LockDelay())
+            // A new carrier creates its shards from its own store, and so starts the delays of all of them.
+            if !entry.isCarried || !carriers.contains(entry.group) {
+                entry.restored.lockDelay = common
+                for heir in entry.isCarrier ? heirs.filter({ $0.group == entry.group }) : [entry] {
+                    entry.restored.lockDelay.formUnion(own[heir.name] ?? LockDelay())
+                }
+            }
             state.set(entry)
             longest.all = max(longest.all, entry.restored.lockDelay.milliseconds)
             longest.long = max(longest.long, entry.restored.lockDelay.longest)
@@ -214,7 +245,7 @@ extension Keyspace {
         return memberList.active.filter { nodes.contains($0.id) }.map(\.name)
     }
 
-    /// Asks the nodes of a namespace's groups that are leaving the catalogue for their locks.
+    /// Asks the nodes of shards that are leaving the catalogue for their locks, on both sides of a move.
     mutating func awaitLocks(of entries: [Namespace]) {
         guard rules.delaysLocksAfterRestore, let namespace = entries.first?.baseName else { return }
         let earlier: [DeletedLocks] = deletedLocks(of: namespace)
@@ -224,10 +255,14 @@ extension Keyspace {
             record.isInherited = false
             keep(record)
         }
-        for entry in entries {
+        let arriving: [Namespace] = entries.compactMap { entry in
+            entry.residence.destination.flatMap(carrier).map(entry.arrived(in:))
+        }
+        for entry in entries + arriving {
             var record: DeletedLocks = DeletedLocks()
             record.name = entry.name
             record.group = entry.group
+            record.shard = entry.residence.shard
             record.sharding = entry.sharding
             // A group that has never served has granted no lock.
             if entry.servesClients {
@@ -240,6 +275,7 @@ extension Keyspace {
             }
             // The group of an unfinished restore may not have started its own delay.
             record.delay = entry.restored.lockDelay
+            if let carrier = carrier(entry.group) { record.delay.formUnion(carrier.restored.lockDelay) }
             keep(record)
         }
     }
@@ -257,7 +293,7 @@ extension Keyspace {
 
     /// Stores the record until its nodes have reported, and its delay has ended or been inherited.
     fileprivate mutating func keep(_ record: DeletedLocks) {
-        let row: RowKey = DeletedLocks.row(of: record.name, record.group)
+        let row: RowKey = DeletedLocks.row(of: record.name, record.group, record.shard)
         let timeout: Int64 = record.awaitedNodes.isEmpty ? 0 : DeletedLocks.reportTimeout
         var record: DeletedLocks = record
         coordination.disarm(record.timer)

@@ -192,8 +192,7 @@ package struct DelayLocks: Action {
         let version: UInt64 = state.memberList.version
         let members: ClusterMembers = try base.apply(in: &state, for: request)
         guard version == 0 || members.version > version else { return members }
-        // A late report of long locks must not delay all others again.
-        if version == 0 || delay.milliseconds > 0 { state.start(delay) } else { state.delayLongLocks(delay) }
+        if version == 0 { state.start(delay) } else { state.start(late: delay) }
         return members
     }
 }
@@ -272,7 +271,12 @@ extension Keyspace {
         delayLongLocks(delay)
     }
 
-    fileprivate mutating func delayLongLocks(_ delay: LockDelay) {
+    /// A late report of long locks must not delay all others again.
+    mutating func start(late delay: LockDelay) {
+        if delay.milliseconds > 0 { start(delay) } else { delayLongLocks(delay) }
+    }
+
+    private mutating func delayLongLocks(_ delay: LockDelay) {
         for (kind, holders) in [(HolderKind.holders, delay.holders), (.keys, delay.keys)] {
             for holder in holders.listed {
                 startDelay(

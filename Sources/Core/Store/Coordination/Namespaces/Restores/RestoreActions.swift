@@ -46,7 +46,7 @@ package struct BeginRestore: AuthorizedAction {
         guard others.count < Limits.restoreJobs || oldest != nil else {
             throw .namespace(.restoreConflict("\(others.count) restores are in progress: wait for one"))
         }
-        job.replaced = replaced.map(\.group)
+        job.replaced = replaced.map(\.shardID)
         job.startedAt = state.lastTime
         for index in job.shards.indices {
             job.shards[index].entry.group = GroupID(state.lastGroupID.rawValue + UInt64(index) + 1)
@@ -172,10 +172,13 @@ package struct AdvanceRestore: Action, Equatable {
                 let time: WallTime = state.counterTime(restoring: job, entropy: request.low)
                 for index in entries.indices { entries[index].restored.countersFrom = time }
             }
-            state.awaitLocks(of: state.shards(of: name).filter { job.replaced.contains($0.group) })
+            let carriers: [Namespace] = state.carriers(endedBy: job)
+            state.awaitLocks(of: state.shards(of: name).filter { job.replaced.contains($0.shardID) })
             for entry in entries { state.set(state.endingBrokenPin(of: entry, in: &job)) }
             // The old namespace may have had other shards than the new one.
-            for old in state.namespaces() where job.replaced.contains(old.group) { state.remove(old) }
+            for old in state.namespaces() where job.replaced.contains(old.shardID) { state.remove(old) }
+            for carrier in carriers { state.remove(carrier) }
+            job.replaced += carriers.map(\.group)
             state.settleGrants(on: name, isRestored: state.restoresLatestHolderOfName(job))
             job.state = .copying
         case .skipUnreachable:
@@ -215,10 +218,23 @@ extension Keyspace {
         return replaced
     }
 
+    /// Returns the carriers that leave the catalogue with the shards that a job replaces. A move to one that
+    /// has lost its quorum does not keep it: its source cancels that move.
+    func carriers(endedBy job: RestoreJob) -> [Namespace] {
+        let live: [Namespace] = shards(of: job.name)
+        let remaining: [Namespace] = live.filter { !job.replaced.contains($0.shardID) }
+        return carriers(of: job.name).filter { carrier in
+            guard !remaining.contains(where: { $0.group == carrier.group }) else { return false }
+            return remaining.isEmpty || job.suspends(carrier.group)
+                || live.contains { $0.group == carrier.group }
+                    && !remaining.contains { $0.residence.destination == carrier.group }
+        }
+    }
+
     /// Returns the catalogue entries of a job whose seeds are complete, or why they can't be installed.
     package func entries(installing job: RestoreJob, unreachable: [NodeID]) throws(Rejection) -> [Namespace] {
         guard job.state == .loading, job.shards.allSatisfy(\.isLoaded),
-            try entries(replacedBy: job).map(\.group) == job.replaced
+            try entries(replacedBy: job).map(\.shardID) == job.replaced
         else { throw Self.wasChanged(job) }
         var placer: RestorePlacer = RestorePlacer(job, in: self, unreachable: unreachable)
         var entries: [Namespace] = []

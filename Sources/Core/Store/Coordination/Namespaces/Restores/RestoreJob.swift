@@ -73,8 +73,12 @@ package struct RestoreJob: FieldCodable, ActionResult {
         /// The store's name and cluster ID in the backups.
         package var sourceName: String = ""
         package var sourceCluster: ClusterID = .zero
-        /// In a recovery, the group that has lost its quorum.
+        /// In a recovery, the group in which the catalogue lists the shard.
         package var lostGroup: GroupID = .first
+        /// The shard that is taken from a survivor; zero if that has only its own store.
+        package var lostShard: ShardID = .zero
+        /// The sides of a move that have lost their quorum; empty without a move.
+        package var lostSides: [GroupID] = []
         /// The best one comes first, and is read. A later job takes the next if its node dies.
         package var survivors: [Survivor] = []
         /// The nodes whose replicas are given up.
@@ -91,7 +95,7 @@ package struct RestoreJob: FieldCodable, ActionResult {
             try f.hidden(&survivors)
             try f.hidden(&lostNodes)
             try f.hidden(&contents)
-            try f.hidden(&isLoaded)
+            try f.hidden(&isLoaded, extendedBy: &lostShard, unless: .zero, and: &lostSides, unless: [])
         }
 
         /// The replica that is built from the source.
@@ -126,7 +130,8 @@ package struct RestoreJob: FieldCodable, ActionResult {
     package var time: WallTime?
     /// All shards of the namespace, or some of those of a live one.
     package var shards: [Shard] = []
-    /// The live groups that the new ones replace.
+    /// The live shards that the new ones replace, and after the installation also the carriers that it has
+    /// removed. The ID of an own store is that of its group.
     package var replaced: [GroupID] = []
     package var state: State = .loading
     package var failure: Failure?
@@ -178,7 +183,8 @@ package struct RestoreJob: FieldCodable, ActionResult {
 
     /// Whether the old replicas of a group must not run, because one of them is being read.
     package func suspends(_ group: GroupID) -> Bool {
-        source == .replica && state == .loading && replaced.contains(group)
+        guard source == .replica, state == .loading else { return false }
+        return shards.contains { $0.lostSides.isEmpty ? $0.lostGroup == group : $0.lostSides.contains(group) }
     }
 }
 
@@ -209,6 +215,6 @@ extension Keyspace {
     }
 
     package func isServing(_ shard: RestoreJob.Shard) -> Bool {
-        namespace(shard.entry.name).map { $0.group == shard.entry.group && $0.servesClients } ?? false
+        namespace(shard.entry.name).map { $0.shardID == shard.entry.group && $0.servesClients } ?? false
     }
 }

@@ -9,14 +9,14 @@ struct RestorePlacer {
     private var seedCounts: [NodeID: Int] = [:]
 
     init(_ job: RestoreJob, in state: Keyspace, unreachable: [NodeID]) {
-        let all: [Namespace] = state.namespaces()
+        let ended: Set<GroupID> = Set(job.replaced + state.carriers(endedBy: job).map(\.group))
         self.job = job
         previousNodes = Dictionary(
-            uniqueKeysWithValues: all.filter { job.replaced.contains($0.group) }.map {
+            uniqueKeysWithValues: state.namespaces().filter { ended.contains($0.shardID) }.map {
                 ($0.name, $0.desiredReplicas.map(\.node))
             })
         placer = ReplicaPlacer(
-            state, namespaces: all.filter { !job.replaced.contains($0.group) }, unreachable: unreachable)
+            state, namespaces: state.groups().filter { !ended.contains($0.group) }, unreachable: unreachable)
         for shard in job.shards { placer.setSize(shard.contents.bytes, of: shard.entry.group) }
     }
 

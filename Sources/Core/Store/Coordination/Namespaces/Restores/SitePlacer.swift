@@ -27,10 +27,16 @@ package struct SitePlacer {
         self.sizes = sizes
     }
 
-    /// Rewrites the catalogue. The namespaces that do not fit are deferred until hosts join.
+    /// Rewrites the catalogue. Each shard gets a group of its own, under its ID. Those that do not fit are
+    /// deferred until hosts join.
     package func place(in state: inout Keyspace) {
         for job in state.restoreJobs { state.removeRestoreJob(of: job.name) }
-        let old: [Namespace] = state.namespaces()
+        var old: [Namespace] = state.namespaces()
+        for index in old.indices {
+            old[index].group = old[index].shardID
+            old[index].residence = Residence()
+        }
+        for carrier in state.carriers { state.remove(carrier) }
         var entries: [Namespace] = place(old, room: \.maxBytes)
         if entries.contains(where: \.isDeferred) {
             let largest: Int = old.map(size).max() ?? 0
