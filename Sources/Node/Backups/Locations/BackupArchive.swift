@@ -30,7 +30,7 @@ struct BackupArchive {
             try reader.skip()
         }
         var stores: [StorePlan] = entries.compactMap { entry in
-            let cluster: ClusterID = Namespace.clusterID(of: entry.group, in: root.header.cluster)
+            let cluster: ClusterID = Namespace.clusterID(of: entry.shardID, in: root.header.cluster)
             return sizes[entry.name].map { StorePlan(name: entry.name, cluster: cluster, bytes: $0) }
         }
         guard !stores.isEmpty, stores.count == entries.count else { throw missing(name) }

@@ -93,7 +93,7 @@ private struct Inventory {
                 _ in true
             })
             for entry in backup.keyspace.namespaces() where entry.isReady {
-                let cluster: ClusterID = Namespace.clusterID(of: entry.group, in: backup.header.cluster)
+                let cluster: ClusterID = Namespace.clusterID(of: entry.shardID, in: backup.header.cluster)
                 groups[entry.name, default: []].append((cluster, root))
             }
         } catch {

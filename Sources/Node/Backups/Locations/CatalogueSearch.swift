@@ -16,7 +16,7 @@ struct CatalogueSearch {
     func plan() throws(BackupReadError) -> NamespacePlan? {
         guard let (entries, cluster) = try entries() else { return nil }
         let stores: [StorePlan] = try entries.concurrentMap(limit: index.files.concurrency) { entry in
-            let group: ClusterID = Namespace.clusterID(of: entry.group, in: cluster)
+            let group: ClusterID = Namespace.clusterID(of: entry.shardID, in: cluster)
             let history: BackupHistory = try index.history(of: entry.name, cluster: group, at: time)
             return try StorePlan(entry.name, from: history, at: time, in: index.files)
         }

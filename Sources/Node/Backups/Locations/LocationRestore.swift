@@ -97,7 +97,9 @@ private struct LocationRestore {
             [cluster = root.header.cluster] in
             ($0, try select($0, of: cluster, under: history, jobs: jobs))
         }
-        for store in stores { namespaces.budget.raiseSize(of: store.entry.group, to: store.files.stateBytes) }
+        for store in stores {
+            namespaces.budget.raiseSize(of: store.entry.shardID, to: store.files.stateBytes)
+        }
         try namespaces.place(&root)
         let plan: [PlannedStore] =
             [PlannedStore(Namespace.defaultName, rootFiles, isHosted: true)]
@@ -183,12 +185,12 @@ private struct LocationRestore {
         throws(BackupReadError) -> StoreSelection
     {
         do throws(BackupReadError) {
-            let group: ClusterID = Namespace.clusterID(of: namespace.group, in: cluster)
+            let group: ClusterID = Namespace.clusterID(of: namespace.shardID, in: cluster)
             if namespace.isDeferred { return try selectSeed(of: namespace, group: group, under: root) }
             return try select(try index.history(of: namespace.name, cluster: group, under: root, at: time))
         } catch {
             guard error.affectsOneFile, error.kind != .encrypted else { throw error.about(namespace.name) }
-            let job: RestoreJob? = jobs.first { $0.shards.map(\.entry.group).contains(namespace.group) }
+            let job: RestoreJob? = jobs.first { $0.shards.map(\.entry.group).contains(namespace.shardID) }
             if let job, error.kind == .notFound {
                 throw BackupReadError(
                     error.kind,

@@ -39,6 +39,7 @@ struct NamespaceSearch {
         let clusters: [HistoryID] = [created.clusterHistory] + (created.lineage?.ancestors ?? [])
         let earlier: [BackupHistory] = histories.filter {
             clusters.contains($0.clusterHistory) && $0.hasServed && created.replaces($0)
+                && !$0.wasDivided(into: created)
         }
         guard let lastEnd = earlier.map(\.end).max() else { return nil }
         // The manifests of 0.5.0 have no time of creation.
@@ -80,7 +81,14 @@ struct NamespaceSearch {
             try index.choice.select(from: histories, at: time, in: index.files)
         }
         if let first = try? choice.get(), let store = first.manifest?.store, let settings = store.settings {
-            return try plan(from: first, store, settings)
+            do throws(BackupReadError) { return try plan(from: first, store, settings) } catch {
+                // The span of an idle shard begins with its last change, which may precede its division.
+                let undivided: [BackupHistory] = histories.filter { $0.wasDivided(into: first) }
+                guard error.kind == .outsideSpan, !index.choice.required.contains(first.id),
+                    undivided.contains(where: { time.limit <= $0.end })
+                else { throw error }
+                return try plan(among: undivided)
+            }
         }
         let isNamed: Bool = histories.contains { index.choice.required.contains($0.id) }
         let search: CatalogueSearch = CatalogueSearch(
@@ -184,5 +192,16 @@ struct NamespaceSearch {
         return BackupReadError(
             .notFound, "\(index.files.location) has no backups of the namespace '\(store)'",
             isAfterEnd: isExpected)
+    }
+}
+
+extension BackupHistory {
+    /// Whether `later` is of the same namespace with more shards. A reused name has a new time of creation.
+    fileprivate func wasDivided(into later: BackupHistory) -> Bool {
+        guard let old = manifest?.store.settings, let new = later.manifest?.store.settings else {
+            return false
+        }
+        return old.createdAt.milliseconds > 0 && old.createdAt == new.createdAt
+            && old.sharding.count < new.sharding.count && clusterHistory == later.clusterHistory
     }
 }

@@ -49,7 +49,7 @@ struct NamespaceRestore {
             sharedLimit: memberList.members.count == 1 ? configuration.memory.limit : options.memoryLimit)
         origins = [root.header.cluster: Namespace.defaultName]
         for namespace in root.keyspace.namespaces() {
-            origins[Namespace.clusterID(of: namespace.group, in: root.header.cluster)] = namespace.name
+            origins[Namespace.clusterID(of: namespace.shardID, in: root.header.cluster)] = namespace.name
         }
         for name in choices.files.keys.sorted() + choices.omitted {
             guard let first = root.keyspace.shards(of: name).first else {

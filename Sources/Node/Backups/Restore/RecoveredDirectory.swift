@@ -21,9 +21,9 @@ public struct RecoveredDirectory: Sendable {
     /// The number of keys.
     public let keys: Int
     /// The cluster's ID.
-    public let cluster: ClusterID
+    public private(set) var cluster: ClusterID
 
-    let keyspace: Keyspace
+    private(set) var keyspace: Keyspace
     let evidence: RecoveryEvidence
 
     /// Reads a directory as its node would at startup, but treats the whole log as committed. An acknowledged
@@ -57,6 +57,8 @@ public struct RecoveredDirectory: Sendable {
                 founders: voterState?.bootstrapDisks ?? [],
                 last: LogPosition(index: state.appliedIndex, term: state.appliedTerm),
                 revision: state.revision)
+            evidence.hasOwnStore = state.shards.ownPhase.isOwned
+            evidence.shards = state.shards.all.map(\.record).filter(\.isComplete)
             if !replica.configuration.voters.isEmpty {
                 evidence.configuration = replica.configuration
             } else if state.memberList.version == 1 {
@@ -78,6 +80,15 @@ public struct RecoveredDirectory: Sendable {
         }
         last = (keyspace.appliedIndex, keyspace.appliedTerm)
         (revision, time, keys) = (keyspace.revision, keyspace.lastTime, keyspace.count)
+    }
+
+    /// Returns a directory whose backup is that of one of its carried shards, in this cluster.
+    func selecting(_ shard: ShardID, in root: ClusterID) -> RecoveredDirectory? {
+        guard let state = keyspace.shards[shard]?.keyspace else { return nil }
+        var selected: RecoveredDirectory = self
+        selected.keyspace = state
+        selected.cluster = Namespace.clusterID(of: shard, in: root)
+        return selected
     }
 
     /// Writes the state as a backup, chunk by chunk.

@@ -1,6 +1,7 @@
 import Consensus
 public import NodeSettings
 import Primitives
+import Store
 import WAL
 
 /// Determines whether the surviving data directories of a cluster contain all of its acknowledged writes.
@@ -96,6 +97,9 @@ struct RecoveryEvidence: Sendable {
     var configuration: Configuration?
     /// Why the directory may lack entries that its node acknowledged; nil if it is intact.
     var gap: String?
+    /// The carried shards, and the sealed copy of the own store, whose states are complete.
+    var shards: [ShardRecord] = []
+    var hasOwnStore: Bool = true
 
     func isAhead(of other: RecoveryEvidence) -> Bool {
         (last.term, last.index) > (other.last.term, other.last.index)

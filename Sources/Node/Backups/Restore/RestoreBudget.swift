@@ -31,6 +31,17 @@ struct RestoreBudget {
         lackedHosts = !deferred.isEmpty
         for entry in deferred { sizes[entry.group] = entry.restored.deferredBytes }
         for replica in reports.values.flatMap(\.replicas) { raiseSize(of: replica.group, to: replica.bytes) }
+        // Each shard gets a group of its own, but the reports have only its carrier's size.
+        let carried: [GroupID: [Namespace]] = Dictionary(grouping: root.namespaces().filter(\.isCarried)) {
+            $0.group
+        }
+        for carrier in root.carriers {
+            guard let total = sizes.removeValue(forKey: carrier.group), let shards = carried[carrier.group]
+            else { continue }
+            for shard in shards {
+                raiseSize(of: shard.shardID, to: (total - MemoryBudget.replicaUse) / shards.count)
+            }
+        }
     }
 
     mutating func raiseSize(of group: GroupID, to bytes: Int) {

@@ -7,7 +7,8 @@ package import WAL
 
 /// The locks of a closed replica. Its unapplied entries count too, because they may have been committed.
 package struct ReplicaLocks: Sendable {
-    package var delay: LockDelay = LockDelay()
+    private var own: LockDelay = LockDelay()
+    private var shards: [ShardID: LockDelay] = [:]
     /// False if the replica may have lost entries that it had acknowledged.
     package var hasData: Bool = false
 
@@ -15,8 +16,11 @@ package struct ReplicaLocks: Sendable {
 
     package init(state: Keyspace, unapplied: [Entry], hasData: Bool) {
         var state: Keyspace = state
-        for entry in unapplied { state.replay(entry) }
-        delay = LockDelay(afterClosing: state)
+        state.replayInGroup(unapplied)
+        own = LockDelay(afterClosing: state)
+        for shard in state.shards.all where shard.record.isComplete {
+            shards[shard.record.id] = LockDelay(afterClosing: shard.keyspace)
+        }
         self.hasData = hasData
     }
 
@@ -26,7 +30,24 @@ package struct ReplicaLocks: Sendable {
         }
         let replica: ClosedReplica = try ClosedReplica(
             path, identity: identity, limits: limits, committed: LogIndex(.max))
-        delay = LockDelay(afterClosing: try replica.loadState())
-        hasData = try VoterState.read(from: path, on: ReadOnlyDisk())?.hasVote ?? true
+        self.init(
+            state: try replica.loadState(), unapplied: [],
+            hasData: try VoterState.read(from: path, on: ReadOnlyDisk())?.hasVote ?? true)
+    }
+
+    /// Covers all of the group's stores.
+    package var delay: LockDelay {
+        shards.sorted { $0.key < $1.key }.reduce(into: own) { $0.formUnion($1.value) }
+    }
+
+    package subscript(record: DeletedLocks) -> LockDelay {
+        record.shard == .zero ? own : shards[record.shard] ?? LockDelay()
+    }
+
+    /// Adds the locks of a later replica of the same group.
+    package mutating func add(_ later: ReplicaLocks) {
+        own.formUnion(later.own)
+        for (id, locks) in later.shards { shards[id, default: LockDelay()].formUnion(locks) }
+        hasData = later.hasData
     }
 }

@@ -71,7 +71,8 @@ package struct SeedLoader: Sendable {
     }
 
     /// Makes a recovery take each shard from the backups if they reach beyond its survivor's log.
-    package func preferringNewerBackups(_ recovery: RestoreJob, survivors: [GroupID: SurvivorLog])
+    /// `survivors` has the shards' names as keys.
+    package func preferringNewerBackups(_ recovery: RestoreJob, survivors: [String: SurvivorLog])
         -> RestoreJob
     {
         var job: RestoreJob = recovery
@@ -80,7 +81,7 @@ package struct SeedLoader: Sendable {
         let areNewer: [Bool]
         do throws(BackupReadError) {
             areNewer = try job.shards.concurrentMap(limit: files.concurrency) { shard in
-                survivors[shard.lostGroup]?.isBehind(try files.listing(of: "ns-\(shard.sourceName)"))
+                survivors[shard.sourceName]?.isBehind(try files.listing(of: "ns-\(shard.sourceName)"))
                     ?? false
             }
         } catch {
@@ -89,23 +90,26 @@ package struct SeedLoader: Sendable {
         }
         for index in job.shards.indices where areNewer[index] {
             let shard: RestoreJob.Shard = job.shards[index]
+            guard let log = survivors[shard.sourceName] else { continue }
             var action: String = "so the recovery takes their data"
             if backups.recipients.isEmpty {
-                job.shards[index].sourceCluster = Namespace.clusterID(of: shard.lostGroup, in: cluster)
+                job.shards[index].sourceCluster = Namespace.clusterID(of: log.shard, in: cluster)
             } else {
                 action =
                     "but encrypted; to keep their writes, use parley ns restore \(shard.sourceName) --from "
                     + "\(backups.destination) --identity FILE --history "
-                    + "\(survivors[shard.lostGroup]?.history ?? .zero)"
+                    + "\(log.history)"
             }
             job.warnings.append("the backups of \(shard.sourceName) are newer than its replicas, \(action)")
         }
         return job
     }
 
-    /// Builds a seed from the backup location or from an old replica, unless it exists.
+    /// Builds a seed from the backup location or from an old replica, unless it exists. `sealed` is the
+    /// shard's last state in a survivor that keeps running.
     package func build(
-        _ shard: RestoreJob.Shard, of job: RestoreJob, pacer: BulkPacer, isCancelled: () -> Bool
+        _ shard: RestoreJob.Shard, of job: RestoreJob, sealed: Keyspace? = nil, pacer: BulkPacer,
+        isCancelled: () -> Bool
     ) throws(Failure) -> RestoreJob.Contents {
         if let existing = ReplicaSeed.loadCheckpoint(in: seed(of: shard).path) {
             return RestoreJob.Contents(of: existing.keyspace)
@@ -118,8 +122,33 @@ package struct SeedLoader: Sendable {
                     "the newer backups could not be loaded, so the replica was used: \(error.detail)")
             }
         }
-        var contents: RestoreJob.Contents = try write(try read(survivor), as: shard)
+        var contents: RestoreJob.Contents =
+            if let sealed { try write(sealed, as: shard) } else {
+                try extract(shard, of: job, from: survivor, isCancelled)
+            }
         contents.warnings += warnings
+        return contents
+    }
+
+    /// Reading a carrier takes long, so this also writes the other seeds that come from it.
+    private func extract(
+        _ shard: RestoreJob.Shard, of job: RestoreJob, from survivor: RestoreJob.Survivor,
+        _ isCancelled: () -> Bool
+    ) throws(Failure) -> RestoreJob.Contents {
+        guard shard.lostShard != .zero else { return try write(try read(survivor), as: shard) }
+        let group: Keyspace = try read(survivor)
+        guard let state = group.state(recovering: shard) else {
+            throw Failure(.backupInvalid, "the replica on \(node.name) does not have '\(shard.sourceName)'")
+        }
+        let contents: RestoreJob.Contents = try write(state, as: shard)
+        let written: Set<GroupID> = ReplicaSeed.groups(in: node.dataDirectory)
+        for other in job.shards
+        where other.survivor?.group == survivor.group && other.survivor?.replica == survivor.replica
+            && other.sourceCluster == .zero && !written.contains(other.entry.group) && !isCancelled()
+        {
+            // That shard's own attempt reports a failure.
+            if let state = group.state(recovering: other) { _ = try? write(state, as: other) }
+        }
         return contents
     }
 
@@ -206,6 +235,14 @@ package struct SeedLoader: Sendable {
         repository.choice.preferred = lineage.map { [$0.id] + $0.ancestors } ?? []
         repository.maxMemory = maxMemory
         return repository
+    }
+}
+
+extension Keyspace {
+    /// Returns a shard of a survivor's state. The own store goes on after its seal, so the copy comes first.
+    fileprivate func state(recovering shard: RestoreJob.Shard) -> Keyspace? {
+        if let carried = shards[shard.lostShard] { return carried.record.isComplete ? carried.keyspace : nil }
+        return shards.ownPhase.isOwned && mismatch(with: shard) == nil ? ownStore : nil
     }
 }
 

@@ -1,13 +1,15 @@
 package import Primitives
 import Storage
 
-/// Where the log of a group's best surviving replica ends.
+/// Where a shard's log ends in its best surviving replica.
 package struct SurvivorLog: Sendable {
+    let shard: ShardID
     let history: HistoryID
     private let term: Term
     private let index: LogIndex
 
-    package init(history: HistoryID, term: Term, index: LogIndex) {
+    package init(of shard: ShardID, history: HistoryID, term: Term, index: LogIndex) {
+        self.shard = shard
         self.history = history
         self.term = term
         self.index = index
