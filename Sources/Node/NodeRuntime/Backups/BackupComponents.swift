@@ -11,6 +11,8 @@ final class BackupComponents {
     private let uploads: UploadReceiver
     private let supervisor: RestoreSupervisor
     private let deletedLocks: DeletedLockReporter
+    private let fencer: ShardFencer
+    private let lateLocks: LateLockSender
     private let expirer: BackupExpirer
 
     init(
@@ -23,6 +25,8 @@ final class BackupComponents {
         uploads = UploadReceiver(root: root, workers: base.shared.workers, host: host, builder: builder)
         supervisor = RestoreSupervisor(root: root, host: host)
         deletedLocks = DeletedLockReporter(root: root, workers: base.shared.workers, host: host)
+        fencer = ShardFencer(root: root, workers: base.shared.workers, host: host)
+        lateLocks = LateLockSender(root: root, host: host)
         expirer = BackupExpirer(root: root, workers: base.shared.workers)
         handler = RestoreHandler(
             root: root, permissions: base.permissions, responder: base.responder,
@@ -33,7 +37,8 @@ final class BackupComponents {
     var deadline: Instant {
         let jobs: Instant = min(
             min(handler.deadline, builder.deadline), min(uploads.deadline, supervisor.deadline))
-        return min(jobs, min(deletedLocks.deadline, expirer.deadline, location.deadline))
+        let locks: Instant = min(deletedLocks.deadline, min(fencer.deadline, lateLocks.deadline))
+        return min(jobs, min(locks, expirer.deadline, location.deadline))
     }
 
     func catalogueChanged() {
@@ -42,6 +47,8 @@ final class BackupComponents {
         uploads.catalogueChanged()
         supervisor.catalogueChanged()
         deletedLocks.catalogueChanged()
+        fencer.catalogueChanged()
+        lateLocks.catalogueChanged()
     }
 
     func advance() {
@@ -50,6 +57,8 @@ final class BackupComponents {
         handler.advance()
         supervisor.advance()
         deletedLocks.advance()
+        fencer.advance()
+        lateLocks.advance()
         expirer.advance()
         location.advance()
     }

@@ -125,23 +125,32 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
 
     /// Makes the replicas of a namespace back up their last writes now.
     func flushBackups(of name: String) {
-        let peers: Set<NodeID> = Set(root.core.keyspace.shards(of: name).flatMap(\.replicas).map(\.node))
+        let peers: Set<NodeID> = Set(residences(of: name).flatMap(\.replicas).map(\.node))
         for peer in peers.sorted() where peer != memberList.localID {
             query(peer, at: Self.flushPath + name)
         }
         flushOwnBackups(of: name)
     }
 
+    /// Returns the entries of a namespace's shards, with those that they get when their moves have ended.
+    private func residences(of name: String) -> [Namespace] {
+        let shards: [Namespace] = root.core.keyspace.shards(of: name)
+        return shards + shards.compactMap(host.destination)
+    }
+
     private func openReplicas(of name: String) -> [OpenReplica] {
-        root.core.keyspace.shards(of: name).compactMap { host.loops[$0.group] }
+        var seen: Set<GroupID> = []
+        return residences(of: name).filter { seen.insert($0.group).inserted }.compactMap {
+            host.loops[$0.group]
+        }
     }
 
     private func flushOwnBackups(of name: String) {
         root.replica.backups.confirmNow()
-        for open in openReplicas(of: name) {
-            host.loops.run(on: open) { replica in
-                replica.wake()
-                replica.backups.confirmNow()
+        for entry in residences(of: name) {
+            guard let open = host.loops[entry.group] else { continue }
+            host.loops.run(on: open) { [shard = entry.address] replica -> Void in
+                replica.wake(shard)?.backups.confirmNow()
             }
         }
     }
@@ -167,6 +176,11 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
                 ReplicaDetails {
                     $0.group = replica.directory.group
                     $0.history = replica.core.keyspace.backupHistory
+                    guard replica.namespace.isCarrier || replica.namespace.residence.destination != nil else {
+                        return
+                    }
+                    $0.shards = ShardPosition.all(
+                        in: replica.core.groupStore, followedBy: replica.core.node.replica.unappliedEntries)
                 }
             } completion: { details in
                 results.append(details)

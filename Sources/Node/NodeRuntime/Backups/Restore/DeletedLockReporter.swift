@@ -35,28 +35,32 @@ final class DeletedLockReporter: EnvironmentAccess {
     func advance() {
         guard deadline <= now else { return }
         finishLoad()
-        let records: [DeletedLocks] = root.core.keyspace.deletedLocks(awaiting: memberList.localID)
+        let records: [DeletedLocks] = root.core.keyspace.deletedLocks(awaiting: memberList.localID).filter {
+            // ``ShardFencer`` reports for a carrier that goes on, even if this node's replica has closed.
+            root.core.keyspace.carrier($0.group) == nil
+        }
         let groups: Set<GroupID> = Set(records.map(\.group))
         if !locks.keys.allSatisfy(groups.contains) { host.locksWereReported() }
         locks = locks.filter { groups.contains($0.key) }
         retryTimes = retryTimes.filter { now < $0.value }
         deadline = records.isEmpty && load == nil ? .never : now + Self.pollInterval
         let open: Set<GroupID> = Set((host.loops.all + host.loops.closing).map(\.id.group))
-        for record in records where !open.contains(record.group) && retryTimes[record.group] == nil {
+        let due: [DeletedLocks] = records.filter { !open.contains($0.group) && retryTimes[$0.group] == nil }
+        for record in due {
             guard let found = locks[record.group] else {
                 if load == nil, !host.isRunning(record.group) { startLoad(of: record) }
                 continue
             }
             retryTimes[record.group] = now + Self.retryInterval
             root.submit(
-                ReportDeletedLocks(found.delay, hasData: found.hasData, for: record, from: memberList.localID)
+                ReportDeletedLocks(
+                    found[record], hasData: found.hasData, for: record, from: memberList.localID)
             )
         }
     }
 
     private func add(_ found: ReplicaLocks, of group: GroupID) {
-        locks[group, default: ReplicaLocks()].delay.formUnion(found.delay)
-        locks[group]?.hasData = found.hasData
+        locks[group, default: ReplicaLocks()].add(found)
         retryTimes[group] = nil
         catalogueChanged()
     }

@@ -205,20 +205,27 @@ final class RestoreHandler: EnvironmentAccess {
             return job
         }
         let target: String = request.plan.target
-        let shards: [Namespace] = root.core.keyspace.shards(of: target)
-        guard !shards.isEmpty else { throw HTTPAPI.problem(NamespaceRejection.notFound(target)) }
+        let named: [Namespace] = root.core.keyspace.shards(of: target)
+        guard !named.isEmpty else { throw HTTPAPI.problem(NamespaceRejection.notFound(target)) }
+        // A carrier's shards share its fate, and moves tie its fate to that of other groups.
+        let isShared: Bool = named.contains { $0.isCarried || $0.residence.destination != nil }
+        let scope: String = isShared ? request.plan.namespace : target
+        let shards: [Namespace] = root.core.keyspace.shards(of: scope)
+        let carriers: [Namespace] = isShared ? root.core.keyspace.carriers(of: scope) : []
         let previous: RestoreJob? = root.core.keyspace.restoreJob(of: request.plan.namespace)
-        guard !shards.contains(where: { previous?.suspends($0.group) == true }) else {
+        let groups: [GroupID] = shards.map(\.group) + shards.compactMap(\.residence.destination)
+        guard !groups.contains(where: { previous?.suspends($0) == true }) else {
             throw Problem(.restoreConflict, "'\(target)' is already being recovered").with(
                 "reason", .text("running"))
         }
-        let replicas: [ReplicaAssignment] = shards.flatMap {
+        let replicas: [ReplicaAssignment] = (shards + carriers).flatMap {
             $0.replicas + RecoveryPlanner.earlierSurvivors(of: $0, in: previous).map(\.replica)
         }
         let nodes: [NodeID: NodeObservation] = survey.observe(
-            Set(replicas.map(\.node)), since: request.arrivedAt, restoring: target)
+            Set(replicas.map(\.node)), since: request.arrivedAt, restoring: scope)
         guard !nodes.values.contains(.silent) else { return nil }
-        let job: RestoreJob = RecoveryPlanner(nodes: nodes).job(recovering: shards, after: previous)
+        let job: RestoreJob = RecoveryPlanner(nodes: nodes, carriers: carriers).job(
+            recovering: shards, after: previous)
         guard job.shards.isEmpty else { return compareWithBackups(job, nodes, request) }
         guard job.warnings.isEmpty else {
             throw Problem(.restoreConflict, job.warnings.joined(separator: "; "))
@@ -231,14 +238,21 @@ final class RestoreHandler: EnvironmentAccess {
         _ recovery: RestoreJob, _ nodes: [NodeID: NodeObservation], _ request: Pending
     ) -> RestoreJob? {
         guard configuration.scheduledBackups != nil else { return recovery }
-        var logs: [GroupID: SurvivorLog] = [:]
-        for survivor in recovery.shards.compactMap(\.survivor) {
-            guard let report = nodes[survivor.replica.node]?.report,
-                let position = report.positions.first(where: { $0.group == survivor.group }),
-                let history = report.details.first(where: { $0.group == survivor.group })?.history
+        var logs: [String: SurvivorLog] = [:]
+        for shard in recovery.shards {
+            guard let survivor = shard.survivor, let report = nodes[survivor.replica.node]?.report,
+                let details = report.details.first(where: { $0.group == survivor.group })
             else { continue }
-            logs[survivor.group] = SurvivorLog(
-                history: history, term: position.lastTerm, index: position.lastIndex)
+            if let carried = details.shards.first(where: { $0.record.id == shard.lostShard }) {
+                logs[shard.sourceName] = carried.history.map {
+                    SurvivorLog(
+                        of: shard.lostShard, history: $0, term: carried.lastTerm, index: carried.lastIndex)
+                }
+            } else if let own = report.positions.first(where: { $0.group == survivor.group }) {
+                logs[shard.sourceName] = details.history.map {
+                    SurvivorLog(of: survivor.group, history: $0, term: own.lastTerm, index: own.lastIndex)
+                }
+            }
         }
         // A location that hangs must not take the threads that load the seeds.
         let task: BackgroundTask<RestoreJob> = BackgroundTask(on: workers.uploads) {

@@ -43,9 +43,11 @@ final class RestoreSupervisor: EnvironmentAccess {
         // A job that has failed with its groups in the catalogue continues if the cause goes away.
         let jobs: [RestoreJob] = host.restoreJobs.filter { $0.isActive || !restoringEntries(of: $0).isEmpty }
         // These outlive a job that another has replaced.
+        let heirs: [Namespace] =
+            host.catalogue.values.filter(\.restored.awaitsLocks)
+            + host.groups.values.filter(\.restored.awaitsLocks)
         let waiting: [String: GroupID] = Dictionary(
-            host.catalogue.values.filter(\.restored.awaitsLocks).map { ($0.baseName, $0.group) },
-            uniquingKeysWith: max)
+            heirs.map { ($0.baseName, $0.group) }, uniquingKeysWith: max)
         let isIdle: Bool = jobs.isEmpty && waiting.isEmpty
         deadline = isIdle ? .never : now + Self.interval
         guard !isIdle, root.core.isReady, !environment.isStopping else {

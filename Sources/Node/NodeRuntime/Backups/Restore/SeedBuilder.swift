@@ -32,6 +32,8 @@ final class SeedBuilder: EnvironmentAccess {
     private let host: NamespaceHost
     private var assignments: [GroupID: Assignment] = [:]
     private var running: (group: GroupID, task: BackgroundTask<Outcome>)?
+    /// Whether a running replica is being asked for the state of the next seed.
+    private var isAsking: Bool = false
     /// The groups whose seeds an earlier process has left, or this one has written.
     private var seeds: Set<GroupID>
     private var needsCleanup: Bool = true
@@ -91,7 +93,7 @@ final class SeedBuilder: EnvironmentAccess {
         assignments = assignments.filter { expected.contains($0.key) }
         if let running, !expected.contains(running.group) { running.task.cancel() }
         if needsCleanup { removeUnusedSeeds(expecting: expected) }
-        deadline = assignments.isEmpty && running == nil ? .never : now + Self.pollInterval
+        deadline = assignments.isEmpty && running == nil && !isAsking ? .never : now + Self.pollInterval
     }
 
     private func advance(_ shard: RestoreJob.Shard, of job: RestoreJob) {
@@ -111,7 +113,9 @@ final class SeedBuilder: EnvironmentAccess {
                 RestoreJob.Failure(
                     .backupUnavailable, "\(configuration.name) has lost the data that it loaded"))
         } else if assignment.outcome == nil {
-            if job.source != .upload || assignment.existed { return start(shard, of: job) }
+            if job.source != .upload || assignment.existed {
+                return assignment.outcome = start(shard, of: job).map { .failure($0) }
+            }
             guard now - assignment.lastProgress > Self.uploadTimeout else { return }
             assignment.outcome = .failure(RestoreJob.Failure(.requestTimeout, "the upload was not finished"))
         }
@@ -127,12 +131,33 @@ final class SeedBuilder: EnvironmentAccess {
         }
     }
 
-    private func start(_ shard: RestoreJob.Shard, of job: RestoreJob) {
-        guard running == nil, !shard.survivors.contains(where: { host.isRunning($0.group) }) else { return }
+    /// Returns why the seed can't be built, if that is known at once.
+    private func start(_ shard: RestoreJob.Shard, of job: RestoreJob) -> RestoreJob.Failure? {
+        guard running == nil, !isAsking else { return nil }
+        // The source of a move may have sealed the shard for a group that is lost, and serve other shards.
+        guard let source = shard.survivor?.group, host.groups[source] != nil, !job.suspends(source) else {
+            if !shard.survivors.contains(where: { host.isRunning($0.group) }) { build(shard, of: job) }
+            return nil
+        }
+        let failure: RestoreJob.Failure = RestoreJob.Failure(
+            .namespaceUnavailable, "\(configuration.name) can't read '\(shard.sourceName)' from its replica")
+        guard let replica = host.loops[source] else { return failure }
+        isAsking = true
+        host.readShard(shard.lostShard, in: replica) { [self] found in
+            isAsking = false
+            guard let found, found.record.phase == .sealed else {
+                return record(.failure(failure), of: shard.entry.group)
+            }
+            build(shard, of: job, sealed: found.keyspace)
+        }
+        return nil
+    }
+
+    private func build(_ shard: RestoreJob.Shard, of job: RestoreJob, sealed: Keyspace? = nil) {
         let pacer: BulkPacer = workers.bulkPacer
         let task: BackgroundTask<Outcome> = BackgroundTask(on: workers.restores) { [loader] isCancelled in
             Result { () throws(RestoreJob.Failure) in
-                try loader.build(shard, of: job, pacer: pacer, isCancelled: isCancelled)
+                try loader.build(shard, of: job, sealed: sealed, pacer: pacer, isCancelled: isCancelled)
             }
         }
         running = (shard.entry.group, task)

@@ -104,7 +104,7 @@ final class UploadReceiver: EnvironmentAccess {
     private func begin(_ shard: RestoreJob.Shard) {
         var stores: [ClusterID: String] = [memberList.cluster: Namespace.defaultName]
         for entry in host.catalogue.values {
-            stores[Namespace.clusterID(of: entry.group, in: memberList.cluster)] = entry.name
+            stores[Namespace.clusterID(of: entry.shardID, in: memberList.cluster)] = entry.name
         }
         discard(shard.entry.group)
         uploads[shard.entry.group] = Upload(
