@@ -36,6 +36,8 @@ package struct ChangeShard: Action {
         case activate
         /// Frees the shard's state.
         case drop
+        /// Ends the shard in this group for good, because a restore has replaced it. Its last state stays.
+        case fence = 30
     }
 
     package static let code: ActionCode = ActionCode(122, 1)

@@ -13,6 +13,7 @@ extension Keyspace {
             case .begin: beginArrival(change, replacing: &replaced)
             case .receive, .load, .follow, .activate: continueArrival(change)
             case .drop: drop(change, replacing: &replaced)
+            case .fence: fence(change.shard, replacing: &replaced)
             }
         let result: ShardChange = ShardChange {
             $0.isAccepted = isAccepted
@@ -100,7 +101,7 @@ extension Keyspace {
     {
         guard historyID != nil, memberList.version > 0 else { return false }
         if let record = shards.record(of: change.shard) {
-            guard !record.phase.isOwned, record.epoch <= change.epoch else { return false }
+            guard !record.phase.isOwned, !record.isFenced, record.epoch <= change.epoch else { return false }
             if record.epoch == change.epoch {
                 guard record.phase.isArriving, record.attempt <= change.attempt else { return false }
                 if record.attempt == change.attempt { return true }

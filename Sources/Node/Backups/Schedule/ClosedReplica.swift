@@ -54,9 +54,7 @@ final class ClosedReplica {
     /// Loads the committed state, which needs as much memory as the running replica did.
     func loadState() throws -> Keyspace {
         var state: Keyspace = try checkpoint.map { try checkpoints.load($0).0 } ?? Keyspace(level: .first)
-        try forEachBatch(after: state.appliedIndex, upTo: committed) { batch in
-            for entry in batch { state.replay(entry) }
-        }
+        try forEachBatch(after: state.appliedIndex, upTo: committed) { state.replayInGroup($0) }
         return state
     }
 }

@@ -24,8 +24,11 @@ package struct LiveGroups {
             for item in page.items {
                 // The list omits the groups of a namespace with shards.
                 let path: String = ParleyRequest.path("/ns", item.text("name") ?? "")
-                for store in item["group"] == nil ? try read(path).items("groups") ?? [] : [item] {
-                    if let group = store.number("group") { names[group] = store.text("name") }
+                let stores: [JSONValue] = item["group"] == nil ? try read(path).items("groups") ?? [] : [item]
+                // The ID of a group with several shards is not that of their backups.
+                for case (let group?, let shards) in Dictionary(grouping: stores, by: { $0.number("group") })
+                where shards.count == 1 {
+                    names[group] = shards[0].text("name")
                 }
             }
         }

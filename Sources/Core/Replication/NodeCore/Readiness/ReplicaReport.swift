@@ -90,11 +90,18 @@ package struct ReplicaPosition: FieldCodable, Equatable {
 package struct ReplicaDetails: FieldCodable, Equatable {
     package var group: GroupID = .first
     package var history: HistoryID?
+    package var shards: [ShardPosition] = []
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&group)
-        try f.hidden(&history)
+        // Without shards, this is the encoding of the optional alone, which older releases read.
+        var flags: UInt8 = (history == nil ? 0 : 1) | (shards.isEmpty ? 0 : 2)
+        var id: HistoryID = history ?? .zero
+        try f.hidden(&flags)
+        if flags & 1 != 0 { try f.hidden(&id) }
+        if flags & 2 != 0 { try f.hidden(&shards) }
+        history = flags & 1 != 0 ? id : nil
     }
 }
 

@@ -10,10 +10,12 @@ package struct ShardCatalogue: Equatable, Sendable {
     let entries: [Namespace]
     /// A lower ID that no entry has belongs to a shard that no longer exists.
     private let lastID: ShardID
+    private var retained: Set<ShardID> = []
 
     package init(of group: Namespace, in root: Keyspace) {
         entries = group.isCarrier ? root.shards(of: group.baseName) : [group]
         lastID = group.isCarrier ? root.lastGroupID : .zero
+        if group.isCarrier { retained = root.replacedShards(keptBy: group) }
     }
 
     init() {
@@ -32,7 +34,7 @@ package struct ShardCatalogue: Equatable, Sendable {
     /// Whether this proves that a group no longer needs a shard. An outdated catalogue proves nothing.
     func isObsolete(_ record: ShardRecord, in group: GroupID) -> Bool {
         guard let entry = entries.first(where: { $0.shardID == record.id }) else {
-            return record.id <= lastID
+            return record.id <= lastID && !retained.contains(record.id)
         }
         let residence: Residence = entry.residence
         return residence.lastEpoch >= record.epoch
