@@ -30,6 +30,9 @@ package struct BackupSource: Equatable, Sendable {
     package var historyStart: LogIndex = .zero
     /// Why the history must not be continued. It is not saved.
     package var conflict: String?
+    /// Whether the replica has just run, so that ``shards`` is nil only if it had none. It is not saved.
+    package var hasRun: Bool = false
+    package var shards: RunningShards?
 
     package init(
         namespace: String? = nil, history: HistoryID? = nil, committed: LogIndex = .zero,

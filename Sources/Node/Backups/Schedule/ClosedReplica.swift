@@ -2,8 +2,8 @@ import Consensus
 import Primitives
 import Replication
 import Storage
-package import Store
-package import WAL
+import Store
+import WAL
 
 /// Reads the log and the newest checkpoint of a replica that is not running.
 final class ClosedReplica {
@@ -51,22 +51,57 @@ final class ClosedReplica {
         }
     }
 
+    /// Returns whether the group may carry shards, or may have sealed its own store. It did neither at the
+    /// entry `known`.
+    func mayHaveShards(after known: LogIndex?) throws -> Bool {
+        let start: LogIndex = max(known ?? .zero, checkpoint?.index ?? .zero, logBase)
+        if let checkpoint, start != known {
+            let file: SnapshotFile<ReadOnlyDisk> = SnapshotFile(try checkpoints.read(checkpoint))
+            if try CarriedShards.areInCheckpoint(file.read) { return true }
+        }
+        var hasAddress: Bool = false
+        try forEachBatch(after: start, upTo: lastIndex) { batch in
+            hasAddress =
+                hasAddress || batch.contains { $0.kind == .command && Command.address(of: $0.payload) != nil }
+        }
+        return hasAddress
+    }
+
+    func loadCheckpoint() throws -> Keyspace {
+        try checkpoint.map { try checkpoints.load($0).0 } ?? Keyspace(level: .first)
+    }
+
     /// Loads the committed state, which needs as much memory as the running replica did.
     func loadState() throws -> Keyspace {
-        var state: Keyspace = try checkpoint.map { try checkpoints.load($0).0 } ?? Keyspace(level: .first)
-        try forEachBatch(after: state.appliedIndex, upTo: committed) { batch in
-            for entry in batch { state.replay(entry) }
-        }
+        var state: Keyspace = try loadCheckpoint()
+        var journals: ShardJournals = ShardJournals(of: state, maxBytes: 0)
+        try advance(&state, &journals, to: committed)
         return state
+    }
+
+    /// Applies the group's entries up to `end`.
+    func advance(_ state: inout Keyspace, _ journals: inout ShardJournals, to end: LogIndex) throws {
+        try forEachBatch(after: state.appliedIndex, upTo: end) { journals.replay($0, in: &state) }
     }
 }
 
-extension WAL.CheckpointReader {
-    /// Reads only the snapshot's first block. 32 KiB is too short to include the whole second block.
-    package func header() throws -> CheckpointHeader {
-        var reader = Store.CheckpointReader()
-        try reader.receive(try read(at: 0, count: 32 << 10))
-        guard let header = reader.header else { throw CheckpointError.truncated }
-        return header
+extension ShardJournals {
+    mutating func replay(_ entries: [Entry], in group: inout Keyspace) {
+        for entry in entries {
+            if entry.kind == .command { apply(entry, to: &group) } else { group.replay(entry) }
+        }
+    }
+}
+
+extension ClosedReplica: ClosedLog {
+    func base() throws -> BaseID {
+        try checkpoint.map { BaseID(try SnapshotFile(checkpoints.read($0)).header()) } ?? .empty
+    }
+
+    func snapshot(notBefore index: LogIndex, cluster: ClusterID) throws -> any SnapshotSource {
+        guard let checkpoint, checkpoint.index >= index else {
+            return FrozenSnapshot(try loadState(), cluster: cluster)
+        }
+        return SnapshotFile(try checkpoints.read(checkpoint))
     }
 }

@@ -3,7 +3,7 @@
 package import Consensus
 import Migration
 package import Primitives
-import Storage
+package import Storage
 package import Store
 
 /// Identifies a full backup by its contents, whatever the file is called.
@@ -16,6 +16,19 @@ package struct BaseID: Equatable, Sendable {
 extension BaseID {
     /// The base of a log that has no checkpoint.
     static let empty: BaseID = BaseID(position: .origin, revision: .zero, time: WallTime(milliseconds: 0))
+
+    package init(of state: Keyspace) {
+        self.init(
+            position: LogPosition(index: state.appliedIndex, term: state.appliedTerm),
+            revision: state.revision, time: state.lastTime)
+    }
+
+    /// Takes what the name of a full backup says; nil for another file.
+    package init?(_ name: BackupFileName) {
+        guard case .full(let index, let term) = name.content else { return nil }
+        self.init(
+            position: LogPosition(index: LogIndex(index), term: Term(term)), revision: .zero, time: name.time)
+    }
 
     package init(_ header: CheckpointHeader) {
         self.init(

@@ -20,10 +20,6 @@ struct BackupDescriptions {
     }
 
     subscript(namespace: Namespace) -> StoreDescription? {
-        byNamespace[namespace.baseName].map { shared in
-            var own: StoreDescription = StoreDescription(namespace, among: [], in: shared.lineage)
-            own.groups = shared.groups
-            return own
-        }
+        byNamespace[namespace.baseName]?.describing(namespace)
     }
 }

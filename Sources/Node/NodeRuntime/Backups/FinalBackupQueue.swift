@@ -150,9 +150,14 @@ final class FinalBackupQueue: EnvironmentAccess {
 
     private func add(_ source: BackupSource, _ settings: NodeConfiguration, cluster: ClusterID) {
         guard let plan = settings.scheduledBackups else { return }
-        let backup: FinalBackup = FinalBackup(
+        var backup: FinalBackup = FinalBackup(
             directory: settings.dataDirectory, cluster: cluster, node: settings.name,
             logLimits: settings.logLimits, plan: plan, source: source)
+        if source.namespace != nil, let location = configuration.scheduledBackups {
+            backup.carrier = CarrierSettings(
+                location: location, rootCluster: memberList.cluster,
+                journalBytes: ShardRecords.journalBytes(within: environment.memoryBudget, divisor: 1))
+        }
         jobs[backup.directory] = Job(backup, lag: source.lag, at: now)
     }
 

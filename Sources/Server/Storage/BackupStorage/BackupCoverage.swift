@@ -4,8 +4,8 @@ package import Store
 /// The log entries of one history that a destination's files contain, judged by their names.
 package struct BackupCoverage: Sendable {
     /// The files that any node has written for this history.
-    private let all: [BackupFileName]
-    private let own: [BackupFileName]
+    private var all: [BackupFileName]
+    private var own: [BackupFileName]
 
     package init(_ files: [BackupFileName], for owner: BackupOwner) {
         all = files.filter { $0.isCommitted && ($0.tag == owner.tag || owner.owns($0)) }
@@ -20,6 +20,24 @@ package struct BackupCoverage: Sendable {
     package func resumeIndex(logBase: LogIndex) -> LogIndex? {
         if let end = Self.end(of: own), end >= logBase { return end }
         return Self.end(of: all).map { max($0, logBase) }
+    }
+
+    /// The same for a log that ends at `end`, and that another group may have continued.
+    ///
+    /// A full backup at the end says nothing about the entries before it.
+    package func resumeIndex(logBase: LogIndex, end: LogIndex) -> LogIndex? {
+        upTo(end).only { !$0.isFull || $0.last < end.rawValue }.resumeIndex(logBase: logBase)
+            ?? upTo(end).resumeIndex(logBase: logBase)
+    }
+
+    /// Leaves out the files with entries after `end`.
+    package func upTo(_ end: LogIndex) -> BackupCoverage { only { $0.last <= end.rawValue } }
+
+    private func only(_ isIncluded: (BackupFileName) -> Bool) -> BackupCoverage {
+        var part: BackupCoverage = self
+        part.all = all.filter(isIncluded)
+        part.own = own.filter(isIncluded)
+        return part
     }
 
     /// Returns the last entry before a gap that this node has left, if its log no longer reaches back to it.

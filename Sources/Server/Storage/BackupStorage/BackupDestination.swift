@@ -1,6 +1,5 @@
 // The destination of scheduled backups: a directory or an S3 bucket.
 import Store
-package import WAL
 
 /// A flat set of files that are written atomically. Subdirectories are ignored.
 package protocol BackupDestination: AnyObject {
@@ -46,8 +45,8 @@ package struct SnapshotUpload {
     }
 
     /// Copies the next chunk and returns its size, or completes the file and returns nil.
-    package mutating func advance<D: Disk>(from source: borrowing WAL.CheckpointReader<D>) throws -> Int? {
-        if inspector.count == 0 { upload.expect(bytes: source.checkpoint.bytes) }
+    package mutating func advance(from source: any SnapshotSource) throws -> Int? {
+        if inspector.count == 0 { upload.expect(bytes: source.bytes) }
         let chunk: [UInt8] = try source.read(at: inspector.count, count: chunkBytes)
         guard !chunk.isEmpty else {
             try inspector.finish()
@@ -80,7 +79,7 @@ extension BackupDestination {
         try upload.finish()
     }
 
-    package func write<D: Disk>(_ name: String, copying source: borrowing WAL.CheckpointReader<D>) throws {
+    package func write(_ name: String, copying source: any SnapshotSource) throws {
         var upload: SnapshotUpload = try SnapshotUpload(name, in: self)
         while try upload.advance(from: source) != nil {}
     }

@@ -41,7 +41,8 @@ package struct StoreDescription: FieldCodable, Equatable {
     }
 
     package var lineage: ClusterLineage = ClusterLineage()
-    /// The catalogue entry without its placement; nil for `default`.
+    /// The catalogue entry without its placement, and with the shard's permanent ID as its group; nil for
+    /// `default`.
     package var settings: Namespace?
     /// The shards of the same namespace, or for `default` all groups of the cluster.
     package var groups: [Group] = []
@@ -52,7 +53,7 @@ package struct StoreDescription: FieldCodable, Equatable {
         settings = entry.map { entry in
             Namespace {
                 $0.name = entry.name
-                $0.group = entry.group
+                $0.group = entry.shardID
                 $0.sharding = entry.sharding
                 $0.replicaCount = entry.replicaCount
                 $0.maxBytes = entry.maxBytes
@@ -63,10 +64,17 @@ package struct StoreDescription: FieldCodable, Equatable {
         groups = entries.map { entry in
             Group {
                 $0.name = entry.name
-                $0.id = entry.group
+                $0.id = entry.shardID
                 $0.isRestoring = entry.isRestoring
             }
         }
+    }
+
+    /// Returns the description of another shard of the same namespace.
+    package func describing(_ entry: Namespace) -> StoreDescription {
+        var other: StoreDescription = StoreDescription(entry, among: [], in: lineage)
+        other.groups = groups
+        return other
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -88,7 +96,7 @@ package struct BackupManifest: FieldCodable, Equatable {
     package var node: String = ""
     package var history: HistoryID = .zero
     package var parent: HistoryID?
-    /// The cluster ID of the store's group.
+    /// The cluster ID of the store's group, or for a carried shard that of its permanent ID.
     package var cluster: ClusterID = .zero
     /// The applied entry at the last change. The highest one marks the newest manifest.
     package var index: LogIndex = .zero

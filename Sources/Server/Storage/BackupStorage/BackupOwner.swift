@@ -54,6 +54,11 @@ extension BackupOwner {
         return digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
+    /// Returns the ID under which a data directory writes the files of a shard that it carries.
+    package static func writer(of shard: ShardID, in directory: UInt64) -> UInt64 {
+        fnv1a("\(directory)/\(shard)".utf8)
+    }
+
     private static func save(_ bytes: [UInt8], as path: String, in directory: String) throws(SystemError) {
         let file = try Files.open(path, .createOrUpdate)
         try file.write(bytes, at: 0)
