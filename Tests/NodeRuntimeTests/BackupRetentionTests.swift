@@ -101,7 +101,8 @@ private final class MemoryDestination: BackupDestination {
             position: position, plan: plan, owner: owner, directory: directory.path, members: members,
             time: minute(100), changesSince: minute(99))
         return BackupCopy(
-            source: try store.read(position), job: job, reports: try Reports().mailbox, pacer: BulkPacer())
+            source: SnapshotFile(try store.read(position)), job: job, reports: try Reports().mailbox,
+            pacer: BulkPacer())
     }
 
     @Test("a copy waits for the pacer only during the first half of the interval")

@@ -3,13 +3,13 @@ import Platform
 import Primitives
 import Replication
 import Security
-import Store
 import Testing
 import WAL
 
 @testable import Backups
 @testable import NodeSettings
 @testable import Storage
+@testable import Store
 
 private let cluster: ClusterID = ClusterID(7)
 
@@ -27,6 +27,18 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
     }
 }
 
+/// An entry of a group's log for one of its shards, or for the group as a carrier.
+private func entry(_ index: UInt64, to address: ShardID, _ change: ChangeShard? = nil) throws -> Entry {
+    var entry: Entry = entries(index...index)[0]
+    var command: Command =
+        try change.map {
+            Command(requestID: .none, time: time(index), operation: .coordinate(.act(AnyAction($0))))
+        } ?? Command(decoding: entry.payload)
+    command.address = address
+    entry.payload = command.encode()
+    return entry
+}
+
 @Suite struct FinalBackupTests {
     private let directory: TemporaryDirectory
     private var destination: String { "\(directory.path)/backups" }
@@ -34,9 +46,9 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
     init() throws { directory = try TemporaryDirectory() }
 
     /// Creates the directory of a replica. If the log does not begin at 1, a checkpoint has the rest.
-    private func replica(_ node: String, _ log: [Entry], committed: UInt64, key: String? = nil) throws
-        -> FinalBackup
-    {
+    private func replica(
+        _ node: String, _ log: [Entry], committed: UInt64, key: String? = nil, carrier: Keyspace? = nil
+    ) throws -> FinalBackup {
         let identity = DirectoryIdentity(
             cluster: cluster, node: NodeID(1), nodeName: node, group: .first, salt: 9)
         var data = try DataDirectory(disk: PosixDisk(), path: "\(directory.path)/\(node)")
@@ -47,7 +59,7 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
         if base.index > .zero {
             var state: Keyspace = Keyspace(level: .first)
             for entry in entries(1...base.index.rawValue) { state.replay(entry) }
-            var writer = Store.CheckpointWriter(state, cluster: cluster)
+            var writer = Store.CheckpointWriter(carrier ?? state, cluster: cluster)
             var file = try CheckpointStore(disk: PosixDisk(), directory: data.checkpointDirectory)
                 .write(base, from: .own)
             while let chunk = writer.next() { try file.append(chunk) }
@@ -58,13 +70,17 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
         try wal.sync()
         var plan = try ScheduledBackups(to: destination, every: .seconds(60), count: 3) { _ in nil }
         if let key { plan.recipients = [try AgeRecipient(key)] }
-        return FinalBackup(
+        var backup: FinalBackup = FinalBackup(
             directory: data.path, cluster: cluster, node: node, logLimits: smallLog, plan: plan,
-            source: BackupSource(namespace: "shop", history: HistoryID(5)))
+            source: BackupSource(namespace: carrier == nil ? "shop" : "shop@9", history: HistoryID(5)))
+        backup.carrier = CarrierSettings(location: plan, rootCluster: ClusterID(1), journalBytes: 1 << 20)
+        return backup
     }
 
-    private func files() throws -> [BackupFileName] {
-        try Files.list(destination).compactMap { BackupFileName($0) }.sorted { $0.last < $1.last }
+    private func files(in subdirectory: String = "") throws -> [BackupFileName] {
+        try Files.list("\(destination)/\(subdirectory)").compactMap { BackupFileName($0) }.sorted {
+            $0.last < $1.last
+        }
     }
 
     /// Restores the oldest full backup, to the time of the entry `index`.
@@ -132,6 +148,59 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
         #expect(try restore(to: 99).keys == 7)
         try replica("n3", entries(1...4) + entries(5...5, term: 3), committed: 5).run()
         #expect(try restore(to: 99).keys == 5)
+    }
+
+    @Test func `a sealed own store's files end at the seal`() throws {
+        var seal: ChangeShard = ChangeShard(.seal, of: ShardID(4), epoch: 1)
+        seal.isOwn = true
+        try replica("n1", entries(3...4), committed: 4).run()
+        let log: [Entry] = try entries(3...5) + [entry(6, to: .carrier, seal)] + entries(7...9)
+        try replica("n2", log, committed: 8).run()
+        #expect(try files().map(\.last) == [2, 4, 6])
+        #expect(try restore(to: 99).keys == 5)
+    }
+
+    @Test func `each carried shard gets its own entries, although its next group has written later ones`()
+        throws
+    {
+        let (moved, other): (ShardID, ShardID) = (ShardID(12), ShardID(13))
+        var carrier: Keyspace = Keyspace()
+        carrier.skip(index: LogIndex(1), term: Term(1))
+        carrier.shards.own = ShardRecord { $0.phase = .gone }
+        for id in [moved, other] {
+            var shard: Keyspace = Keyspace()
+            for entry in entries(1...2) { shard.replay(entry) }
+            shard.setHistory(HistoryStamp(origin: nil, id: HistoryID(id.rawValue), since: LogIndex(1)))
+            carrier.shards.set(CarriedShard(ShardRecord { $0.id = id }, shard))
+        }
+        let log: [Entry] = try [
+            entry(3, to: moved), entry(4, to: other), entry(5, to: moved), entry(6, to: moved),
+            entry(7, to: .carrier, ChangeShard(.seal, of: moved, epoch: 1)), entry(8, to: moved),
+            entry(9, to: other),
+        ]
+        func backUp(_ node: String, _ log: [Entry], committed: UInt64) throws {
+            let noop: Entry = Entry(index: LogIndex(2), term: Term(1), kind: .noop, payload: [])
+            let backup: FinalBackup = try replica(node, [noop] + log, committed: committed, carrier: carrier)
+            ShardRecords(of: moved, in: backup.directory).create(named: "shop.0")
+            try backup.run()
+        }
+        try backUp("n1", Array(log.prefix(2)), committed: 4)
+        let later: BackupFileName = BackupOwner(node: "n2", writer: 1, history: HistoryID(12))
+            .name(.changes(first: 6, last: 8), at: time(9))
+        try BackupTarget("\(destination)/ns-shop.0") { _ in nil }.open().write(later.text, bytes: [0])
+        try backUp("n2", log, committed: 8)
+
+        let names: [BackupFileName] = try files(in: "ns-shop.0")
+        try #require(
+            names.map(\.content) == [.full(index: 3, term: 1), .changes(first: 4, last: 5), later.content])
+        let file: IncrementalFile = try IncrementalFile(
+            decoding: Files.open("\(destination)/ns-shop.0/\(names[1].text)", .read).read(
+                at: 0, count: 1 << 20))
+        #expect(file.header.cluster == Namespace.clusterID(of: moved, in: ClusterID(1)))
+        #expect(file.entries.map(\.commandTime) == [time(5), time(6)] && file.header.until < time(7))
+        #expect(
+            try files(in: "ns-_13").map(\.content) == [.full(index: 3, term: 1), .tail(first: 4, last: 4)])
+        #expect(try files().isEmpty)
     }
 
     @Test func `a restart continues after the last file, and reports a gap`() {

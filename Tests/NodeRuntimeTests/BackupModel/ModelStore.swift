@@ -248,7 +248,7 @@ final class ModelStore {
             time: clock.wall, changesSince: clock.wall, manifest: manifest, chain: state.logChain,
             applied: state.appliedIndex)
         let copy = BackupCopy(
-            source: try checkpoints.read(position), job: job, reports: try Mailbox(capacity: 4),
+            source: SnapshotFile(try checkpoints.read(position)), job: job, reports: try Mailbox(capacity: 4),
             pacer: BulkPacer())
         var transfer = try copy.begin(in: wrap(plan.open()))
         while try transfer.upload?.advance(from: copy.source) != nil {}

@@ -66,7 +66,9 @@ import Testing
         let harness = try ComponentHarness()
         let queue = WorkQueue<BackupCommand>(capacity: 64)
         let downloads = BackupDownloads(
-            core: harness.base.core, responder: harness.base.responder, backupQueue: queue,
+            store: OwnBackupStore(
+                core: harness.base.core, records: harness.base.records, queues: harness.base.queues),
+            responder: harness.base.responder, backupQueue: queue, limits: BackupLimits(),
             longPolls: LongPollManager(
                 core: harness.base.core, waiters: harness.base.waiters, outbox: harness.base.outbox,
                 tracer: harness.base.tracer, responder: harness.base.responder,

@@ -14,37 +14,63 @@ extension BackupCoordinator {
     func beginIncremental(after base: BackupBase, continuing coverage: BackupCoverage?) {
         guard incremental == nil else { return }
         var clock = IncrementalScheduler(after: base.id, at: now)
-        let logBase: LogIndex = LogIndex(core.raft.firstIndex.rawValue - 1)
-        if let last = coverage?.gap(before: logBase) { reportGap(after: last, "the log was compacted") }
+        let logBase: LogIndex = store.logBase
+        // The group that a shard has just left may still be writing the entries before its arrival.
+        if store.stay == nil || !store.isNew, let last = coverage?.gap(before: logBase) {
+            reportGap(after: last, "the log was compacted")
+        }
         if let start = coverage?.resumeIndex(logBase: logBase) { rewind(&clock, to: start) }
+        // Without a listing, a shard can't know where the files of its earlier group end.
+        if coverage == nil, store.stay != nil { rewind(&clock, to: logBase) }
         incremental = clock
+    }
+
+    /// Continues a carried shard's files at once. Its journal would overflow while its full backup waits for
+    /// those of the other shards.
+    func resumeIncremental(_ full: inout BackupScheduler, in coverage: BackupCoverage) {
+        guard store.stay != nil, full.base == nil, let id = coverage.newestFull.flatMap({ BaseID($0) })
+        else { return }
+        let current: BackupBase = BackupBase(
+            id: BaseID(of: core.keyspace), bytes: core.keyspace.checkpointBytes)
+        full.base = BackupBase(id: id, bytes: current.bytes)
+        lag.record(.began(current, coverage, isFirst: false))
+        beginIncremental(after: current, continuing: coverage)
     }
 
     /// Continues after an earlier entry, if the log still has it.
     private func rewind(_ clock: inout IncrementalScheduler, to start: LogIndex) {
-        guard start < clock.last, start.next >= core.raft.firstIndex, let term = core.raft.term(at: start)
-        else { return }
+        guard start < clock.last, start >= store.logBase, let term = store.term(at: start) else { return }
         clock.last = start
-        clock.link =
-            start >= core.raft.firstIndex ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
+        clock.link = start > store.logBase ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
     }
 
     /// Starts reading the log entries that have not been copied yet.
     func advanceIncremental() {
-        guard let next = incremental?.next, next <= now, var clock = incremental, let full = schedule
-        else { return }
+        guard let next = incremental?.next, next <= now, let range = planRead() else { return }
+        if let entries = store.read(range) { appendEntries(entries) }
+    }
+
+    private func planRead() -> Range<LogIndex>? {
+        guard var clock = incremental, let full = schedule else { return nil }
         // Incremental files can only be restored on top of a full backup, so stop if there is none.
-        guard full.base != nil else { return stopIncremental() }
+        guard full.base != nil else {
+            stopIncremental()
+            return nil
+        }
         defer { incremental = clock }
-        guard mayWrite else { return clock.next = now + .seconds(1) }
+        guard mayWrite else {
+            clock.next = store.wakeTime(after: .seconds(1))
+            return nil
+        }
         if clock.target == nil, let start = lostAfter.take() { rewind(&clock, to: start) }
-        let target = clock.target ?? (core.keyspace.appliedIndex, currentAsOf)
+        let target = clock.target ?? (store.appliedIndex, completeUntil)
         guard clock.last < target.index else {
-            clock.next = now + full.plan.incrementalInterval
-            return
+            store.release(upTo: clock.last)
+            clock.next = store.wakeTime(after: full.plan.incrementalInterval)
+            return nil
         }
         (clock.target, clock.next) = (target, .never)
-        diskQueue.deliver(.inspect(token: IncrementalScheduler.token, clock.unread..<target.index.next))
+        return clock.unread..<target.index.next
     }
 
     /// Handles a batch of entries read from the log.
@@ -85,16 +111,16 @@ extension BackupCoordinator {
             in: core.keyspace.logChain)
         let copy = IncrementalCopy(
             changes: IncrementalFile(
-                header: IncrementalFile.Header(cluster: memberList.cluster, until: until, origin: origin),
+                header: IncrementalFile.Header(cluster: store.cluster, until: until, origin: origin),
                 entries: clock.gathered),
             name: name, plan: full.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox,
-            manifest: manifest)
+            manifest: manifest, shard: store.stay)
         (clock.gathered, clock.bytes, clock.target) = ([], 0, nil)
         (clock.writingSince, clock.writingLink) = (name.time, IncrementalFile.PreviousEntry(last))
         clock.isUrgent = clock.isUrgent || !isComplete
         incremental = clock
         updateManifest()
-        manifest.recordLocks(of: core.keyspace)
+        manifest.recordLocks(of: store.state)
         uploads.run { copy.run() }
     }
 
@@ -106,10 +132,11 @@ extension BackupCoordinator {
         if let last {
             lag.recordIncremental(after: clock.last, upTo: last)
             (clock.last, clock.link) = (last, clock.writingLink)
+            store.release(upTo: last)
         } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
             return skipIncremental(after: clock.last, "the incremental files could not be written")
         }
-        clock.next = clock.isUrgent && last != nil ? now : now + plan.incrementalInterval
+        clock.next = clock.isUrgent && last != nil ? now : store.wakeTime(after: plan.incrementalInterval)
         (clock.writingSince, clock.isUrgent, clock.maySkip) = (nil, false, false)
         incremental = clock
     }

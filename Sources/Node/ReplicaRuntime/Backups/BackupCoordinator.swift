@@ -8,7 +8,7 @@ import Replication
 package import Storage
 package import Store
 
-/// Schedules a replica's backups: a full one at each interval, and incremental files in
+/// Schedules one store's backups: a full one at each interval, and incremental files in
 /// between.
 package final class BackupCoordinator: EnvironmentAccess {
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
@@ -18,7 +18,9 @@ package final class BackupCoordinator: EnvironmentAccess {
     package let environment: NodeEnvironment
     let core: ReplicaCore
     let mailbox: Mailbox<ReplicaInput>
-    let diskQueue: WorkQueue<LogCommand>
+    let store: any BackedUpStore
+    /// Set for the own store of a namespace's replica, which passes on what concerns the carried shards.
+    unowned var carrier: CarrierBackups?
     private let backupQueue: WorkQueue<BackupCommand>
     let uploads: WorkerPool
     /// Returns why this node's state may be out of date; nil if it is up to date.
@@ -31,7 +33,7 @@ package final class BackupCoordinator: EnvironmentAccess {
     private let branches: BranchProposer
     /// The version of the node's settings, and the branch, for which the schedule was made.
     private var scheduledFor: (version: Int, branch: HistoryID?)
-    private let writer: UInt64
+    let writer: UInt64
     /// Until backups are on, a turn does no work for them.
     private var wasEverOn: Bool = false
     /// Whether this process has listed the destination.
@@ -45,7 +47,7 @@ package final class BackupCoordinator: EnvironmentAccess {
     /// Whether the first backup still waits for the replica to catch up, and for the history ID that tags it.
     private var awaitsHistory: Bool = true
     /// When the root replica next writes the node's marker.
-    private var nextMarker: Instant = .zero
+    var nextMarker: Instant = .zero
     private var wasRemoved: Bool = false
     private let clockSteps: ClockStepRecorder
     private let restoredLocks: LockDelayProposer?
@@ -67,18 +69,24 @@ package final class BackupCoordinator: EnvironmentAccess {
     ) {
         environment = core.environment
         self.core = core
-        clockSteps = ClockStepRecorder(core: core, submitter: submitter)
-        restoredLocks = LockDelayProposer(core: core, records: records, submitter: submitter)
+        if let record = core.shard.flatMap({ core.groupStore.shards.record(of: $0) }) {
+            store = CarriedBackupStore(record, core: core, records: records, limits: queues.backupLimits)
+            self.writer = BackupOwner.writer(of: record.id, in: writer)
+            restoredLocks = nil
+        } else {
+            store = OwnBackupStore(core: core, records: records, queues: queues)
+            self.writer = writer
+            restoredLocks = LockDelayProposer(core: core, records: records, submitter: submitter)
+        }
+        if core.shard == nil, store.end == nil {
+            firstCheckpoint = core.configuration.promotedStates.promotedAt.map { $0 + Self.promotionDelay }
+        }
+        clockSteps = ClockStepRecorder(core: core, lastIndex: store.lastIndex, submitter: submitter)
         mailbox = queues.mailbox
-        diskQueue = queues.disk
         backupQueue = queues.backups
         self.uploads = uploads
         self.reasonNotCurrent = reasonNotCurrent
-        self.writer = writer
-        firstCheckpoint = core.environment.configuration.promotedStates.promotedAt.map {
-            $0 + Self.promotionDelay
-        }
-        lag = BackupLagMonitor(core: core, records: records, uploads: uploads)
+        lag = BackupLagMonitor(store: store, uploads: uploads)
         branches = BranchProposer(core: core, submitter: submitter)
         scheduledFor = (core.environment.configuration.backups.version, core.keyspace.backupBranch?.id)
         core.environment.lacksCheckpoint = firstCheckpoint != nil
@@ -89,7 +97,7 @@ package final class BackupCoordinator: EnvironmentAccess {
         // After a restart, back up immediately, before compaction drops log entries that are not backed up
         // yet. A new group first commits its history ID (its random identity).
         let delay: Instant.TimeAmount = core.keyspace.historyID == nil ? .seconds(10) : .zero
-        guard core.shard == nil, configuration.namespace?.contains("@") != true else { return }
+        guard store.end == nil else { return schedule = nil }
         schedule = environment.configuration.scheduledBackups.map {
             BackupScheduler(plan: $0, next: start + min($0.interval, delay))
         }
@@ -113,21 +121,31 @@ package final class BackupCoordinator: EnvironmentAccess {
         }
         scheduledFor = (configuration.backups.version, branch)
         makeSchedule(from: now)
+        _ = store.takeFirstState()
         (incremental, lostAfter, seenHistories, concurrentHistories) = (nil, nil, [], [])
         (manifest, auditor, auditFailures, nextMarker) = (ManifestWriter(), BackupAuditor(), (0, ""), .zero)
         branches.reset()
         lag.restart(with: schedule?.plan)
     }
 
-    var deadline: Instant { min(schedule?.next ?? .never, incremental?.next ?? .never) }
+    var deadline: Instant {
+        min(schedule?.next ?? .never, incremental?.next ?? .never, carrier?.deadline ?? .never)
+    }
 
     /// Proposes the entries that must precede the turn's writes.
     func beginTurn() {
         restoredLocks?.propose()
-        if wasEverOn { clockSteps.check() }
+        if wasEverOn, store.end == nil { clockSteps.check() }
+        carrier?.beginTurn()
     }
 
-    func sampleLag() { if wasEverOn { lag.sample() } }
+    /// Follows the turn's entries.
+    func settle() {
+        carrier?.settle()
+        guard wasEverOn else { return }
+        if let end = store.end { finish(at: end) }
+        lag.sample()
+    }
 
     func advance() {
         guard wasEverOn else { return }
@@ -140,6 +158,7 @@ package final class BackupCoordinator: EnvironmentAccess {
             awaitsHistory = false
             schedule?.skipInitialDelay(at: now)
         }
+        if let end = store.end { finish(at: end) }
         if schedule?.next ?? .never <= now { followSettings() }
         advanceFullBackup()
         advanceIncremental()
@@ -162,17 +181,24 @@ package final class BackupCoordinator: EnvironmentAccess {
     }
 
     /// Under load, the next compaction could drop entries before they are due to be backed up.
-    func logWasTruncated() { flush() }
+    func logWasTruncated() { incremental?.expedite(at: now) }
 
-    /// The last entry in the incremental backups; nil if there are none.
-    var copiedIndex: LogIndex? { incremental?.last }
+    /// The last entry in the incremental backups; nil if there are none, or the store has no later one.
+    var copiedIndex: LogIndex? { incremental.flatMap { $0.last == store.end ? nil : $0.last } }
+
+    /// Whether a flush would neither repeat a failure nor follow a file that is being written.
+    var mayFlushEarly: Bool { incremental?.next ?? .never != .never && schedule?.incrementalFailure == nil }
 
     /// Starts the next incremental file without waiting for its interval.
-    package func flush() { incremental?.expedite(at: now) }
+    package func flush() {
+        incremental?.expedite(at: now)
+        carrier?.flush()
+    }
 
     /// Makes the files confirm the present time, because a restore waits for them.
     package func confirmNow() {
-        flush()
+        carrier?.confirmNow()
+        incremental?.expedite(at: now)
         recordClaim()
         nextMarker = .zero
         if schedule?.written != nil { schedule?.next = .zero }
@@ -180,6 +206,13 @@ package final class BackupCoordinator: EnvironmentAccess {
 
     /// The input of the replica's final backup.
     package func source(with locks: LockDelay) -> BackupSource {
+        var source: BackupSource = source
+        source.manifest?.lockDelay = locks
+        carrier?.complete(&source)
+        return source
+    }
+
+    var source: BackupSource {
         let isIntact: Bool = schedule.map { $0.written != nil && !$0.isCopying && $0.failure == nil } ?? false
         var source: BackupSource = BackupSource(
             namespace: configuration.namespace, history: core.keyspace.backupHistory,
@@ -191,7 +224,7 @@ package final class BackupCoordinator: EnvironmentAccess {
         let pending: String? = branches.isFollowing ? "its new history has yet to begin" : nil
         source.conflict = isOutdated ? nil : branches.failure ?? pending
         source.manifest = currentManifest
-        source.manifest?.lockDelay = locks
+        source.hasRun = true
         return source
     }
 
@@ -201,7 +234,7 @@ package final class BackupCoordinator: EnvironmentAccess {
         return lag.map { WallTime(milliseconds: wall.milliseconds - $0) }
     }
 
-    private var history: HistoryID? { scheduledFor.branch ?? core.keyspace.historyID }
+    var history: HistoryID? { scheduledFor.branch ?? core.keyspace.historyID }
 
     func owner(_ clock: BackupScheduler) -> BackupOwner {
         BackupOwner(
@@ -210,8 +243,10 @@ package final class BackupCoordinator: EnvironmentAccess {
 
     private var currentManifest: BackupManifest? {
         guard let description else { return nil }
+        // The group of a divided store becomes a carrier.
+        guard description.settings?.isCarrier != true else { return self.manifest.current }
         var manifest: BackupManifest? = BackupManifest(
-            of: core.keyspace, cluster: memberList.cluster, store: description, node: configuration.name)
+            of: store.state, cluster: store.cluster, store: description, node: configuration.name)
         manifest?.seenHistories = seenHistories
         return manifest
     }
@@ -239,12 +274,11 @@ package final class BackupCoordinator: EnvironmentAccess {
 
     /// Checks that the destination can still restore what was written, and repairs it otherwise.
     private func audit(_ clock: inout BackupScheduler) {
-        let shards: Int = configuration.namespace == nil ? 1 : environment.replicaCount - 1
         let hasWritten: Bool = clock.written != nil
         guard
             let (outcome, expected) = auditor.advance(
                 clock.plan, for: owner(clock), manifest: hasWritten && mayWrite ? manifest : nil,
-                expecting: hasWritten ? lag.restorable : .zero, among: shards, on: uploads, at: now)
+                expecting: hasWritten ? lag.restorable : .zero, among: store.peerCount, on: uploads, at: now)
         else { return }
         if case .failed(let reason) = outcome {
             auditFailures = (auditFailures.count + 1, reason)
@@ -255,6 +289,7 @@ package final class BackupCoordinator: EnvironmentAccess {
         hasStarted = true
         guard case .listed(let audit) = outcome else { return }
         branches.examine(audit.coverage, isAtStart: isAtStart)
+        if branches.isSettled, mayWrite { resumeIncremental(&clock, in: audit.coverage) }
         let oldRivals: String? = sharedLocation?.detail
         concurrentHistories = audit.concurrentHistories
         // Before the first backup, a listing can't tell which tags are of other histories.
@@ -297,41 +332,16 @@ package final class BackupCoordinator: EnvironmentAccess {
         lag.unknownSince = failure == nil ? nil : lag.unknownSince ?? now
     }
 
-    /// Records how far this replica's files are complete.
-    private func recordClaim() {
-        guard schedule?.written != nil, mayWrite, let history, let copied = incremental?.last
-        else { return }
-        let until: WallTime? = copied >= core.keyspace.appliedIndex ? currentAsOf : nil
-        schedule?.plan.claims.record(
-            .init(
-                history: history, index: copied, until: until ?? WallTime(milliseconds: 0),
-                digest: core.keyspace.logChain.digest(at: copied)), at: wall)
-    }
-
-    /// The root replica writes down the claims of all replicas.
-    private func advanceMarker(_ clock: BackupScheduler) {
-        let plan: ScheduledBackups = clock.plan
-        guard configuration.namespace == nil, !core.isRemoved, nextMarker <= now, clock.written != nil,
-            mayWrite, let history, let marker = plan.claims.beginWrite(for: history)
-        else { return }
-        nextMarker = now + plan.incrementalInterval
-        let node: String = configuration.name
-        uploads.run {
-            // A failure only ends the spans earlier. The backups themselves report a failing destination.
-            try? marker.write(to: plan.open(), node: node, isFinal: false)
-            plan.claims.endWrite()
-        }
-    }
-
     /// Starts a backup when one is due. It includes everything applied by then.
     private func advanceFullBackup() {
         guard let next = schedule?.next, next <= now, var clock = schedule else { return }
         defer { schedule = clock }
-        clock.next = now + .seconds(1)
+        clock.next = store.wakeTime(after: .seconds(1))
         guard firstCheckpoint == nil else { return }
         checkLocation(&clock)
+        if clock.failure != nil || clock.base != nil { _ = store.takeFirstState() }
         updateManifest()
-        manifest.recordLocks(of: core.keyspace, onlyIfPending: true)
+        manifest.recordLocks(of: store.state, onlyIfPending: true)
         recordClaim()
         advanceMarker(clock)
         if let denial = manifest.takeDenial() {
@@ -350,7 +360,9 @@ package final class BackupCoordinator: EnvironmentAccess {
         clock.isOverdue = isOverdue
         guard checkCurrency(&clock) else {
             // A node that has just started will catch up shortly, so check again soon.
-            if clock.written == nil, clock.staleFailure == nil { clock.next = now + .milliseconds(100) }
+            if clock.written == nil, clock.staleFailure == nil {
+                clock.next = store.wakeTime(after: .milliseconds(100))
+            }
             return
         }
         guard !clock.isCopying else { return }
@@ -361,7 +373,7 @@ package final class BackupCoordinator: EnvironmentAccess {
         }
         guard clock.isAudited, branches.isSettled, mayWrite else {
             if clock.locationFailure == nil || branches.failure != nil {
-                clock.next = now + Self.pollInterval
+                clock.next = store.wakeTime(after: Self.pollInterval)
             }
             return
         }
@@ -369,10 +381,18 @@ package final class BackupCoordinator: EnvironmentAccess {
             (clock.lastSuccess, clock.due) = (now, now + clock.plan.interval)
             return
         }
+        beginFullBackup(&clock)
+    }
+
+    private func beginFullBackup(_ clock: inout BackupScheduler) {
+        guard store.admitFullBackup() else { return }
+        let frozen: FrozenState? = store.hasCheckpoints ? nil : store.takeFirstState() ?? store.frozen
         if clock.requiredIndex == nil {
-            (clock.requiredIndex, clock.dueSince) = (core.keyspace.appliedIndex, (now, wall))
+            (clock.requiredIndex, clock.dueSince) = (
+                frozen?.position.index ?? store.appliedIndex, (now, wall)
+            )
         }
-        let newest = core.node.replica.checkpoint.position
+        let newest: LogPosition = frozen?.position ?? core.node.replica.checkpoint.position
         guard let wanted = clock.requiredIndex, newest.index >= wanted else {
             core.node.requestCheckpoint(at: now, wall: wall)
             clock.next = now + .milliseconds(250)
@@ -384,13 +404,13 @@ package final class BackupCoordinator: EnvironmentAccess {
         // Clear the due time. If it is set again during the copy, another backup was requested meanwhile.
         (clock.requiredIndex, clock.isCopying, clock.due) = (nil, true, .never)
         let job = BackupJob(
-            position: newest, plan: clock.plan, owner: owner(clock), directory: configuration.dataDirectory,
+            position: newest, plan: clock.plan, owner: owner(clock), directory: store.directory,
             members: Set(memberList.members.map(\.name)), time: clock.dueSince.time,
             changesSince: incremental?.writingSince
                 ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000), manifest: manifest,
-            chain: core.keyspace.logChain, applied: core.keyspace.appliedIndex)
+            chain: core.keyspace.logChain, applied: core.keyspace.appliedIndex, shard: store.stay)
         auditor.ignoreRunning()
-        backupQueue.deliver(.copyScheduled(job))
+        backupQueue.deliver(.copyScheduled(job, frozen))
     }
 
     /// Returns whether this node is up to date. A stale node writes no full backup, because that backup would

@@ -8,14 +8,13 @@ import Primitives
 import Replication
 import Storage
 import Store
-import WAL
 
 /// A scheduled backup that is due.
 struct BackupJob: Sendable {
     let position: LogPosition
     let plan: ScheduledBackups
     let owner: BackupOwner
-    /// The replica's data directory.
+    /// Where the store has the small files of its backups.
     let directory: String
     /// The names of the nodes that have a replica of the group. Each of them expires its own files.
     let members: Set<String>
@@ -27,6 +26,7 @@ struct BackupJob: Sendable {
     var manifest: ManifestWriter = ManifestWriter()
     var chain: LogChain = LogChain()
     var applied: LogIndex = LogIndex(.max)
+    var shard: ShardStay?
 }
 
 /// Copies one snapshot to the backup destination.
@@ -48,7 +48,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
     /// A retention pass stops after this many failed deletions.
     private static var maxFailedDeletions: Int { 8 }
 
-    let source: WAL.CheckpointReader<PosixDisk>
+    let source: any SnapshotSource
     let job: BackupJob
     let reports: Mailbox<ReplicaInput>
     let pacer: BulkPacer
@@ -63,12 +63,18 @@ struct BackupCopy: ~Copyable, PoolWorker {
                 return nextStep(after: bytes, at: Clock.now())
             }
             current.upload = nil
-            reports.deliver(.scheduledBackup(finish(current), failure: nil))
+            report(finish(current))
         } catch let error as CheckpointError {
-            reports.deliver(.checkpoint(.damaged(job.position, "\(error)")))
-            reports.deliver(.scheduledBackup(nil, failure: "the node's snapshot is damaged: \(error)"))
-        } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
+            if !(source is FrozenSnapshot) {
+                reports.deliver(.checkpoint(.damaged(job.position, "\(error)")))
+            }
+            report(nil, failure: "the node's snapshot is damaged: \(error)")
+        } catch { report(nil, failure: "\(error)") }
         return nil
+    }
+
+    private func report(_ progress: BackupProgress?, failure: String? = nil) {
+        reports.deliver(.scheduledBackup(progress, failure: failure), for: job.shard)
     }
 
     func nextStep(after bytes: Int, at now: Instant) -> Instant {
@@ -81,7 +87,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
     /// Lists and cleans up the destination, and creates the file.
     func begin(in destination: any BackupDestination) throws -> Transfer {
         let job: BackupJob = job
-        let base: BackupBase = BackupBase(id: BaseID(try source.header()), bytes: source.checkpoint.bytes)
+        let base: BackupBase = BackupBase(id: BaseID(try source.header()), bytes: source.bytes)
         var names: [String] = []
         var retentionFailure: String?
         do {
@@ -104,9 +110,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
             in: job.chain)
         let coverage: BackupCoverage? =
             retentionFailure == nil ? BackupCoverage(present, for: job.owner) : nil
-        reports.deliver(
-            .scheduledBackup(
-                .began(base, coverage, isFirst: !ownFiles.contains(where: \.isFull)), failure: nil))
+        report(.began(base, coverage, isFirst: !ownFiles.contains(where: \.isFull)))
         var upload: SnapshotUpload?
         // If the destination could not be listed, the backup is uploaded again, because a bucket lifecycle
         // rule may have deleted the earlier copy.
@@ -143,7 +147,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
     private func freeSpace(in destination: any BackupDestination, among ownFiles: inout [BackupFileName])
         throws
     {
-        let needed = source.checkpoint.bytes + BackupBase.spareBytes
+        let needed = source.bytes + BackupBase.spareBytes
         guard var free = destination.freeBytes, free < needed else { return }
         var retention = job.plan.retention
         retention.count = 1

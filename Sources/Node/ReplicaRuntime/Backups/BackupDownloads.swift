@@ -24,10 +24,12 @@ struct BackupDownload {
 }
 
 /// Lists backups and streams them to clients at the pace at which each client reads. The backups are the
-/// node's regular checkpoints (state snapshots).
+/// node's regular checkpoints (state snapshots), or frozen copies of a store that shares those with others.
 package final class BackupDownloads: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
+    private let store: any BackedUpStore
+    private let limits: BackupLimits
     private let transport: any ClientTransport
     private let backupQueue: WorkQueue<BackupCommand>
     private let responder: Responder
@@ -36,11 +38,13 @@ package final class BackupDownloads: EnvironmentAccess {
     private var active: [RequestHandle: BackupDownload] = [:]
 
     init(
-        core: ReplicaCore, responder: Responder, backupQueue: WorkQueue<BackupCommand>,
-        longPolls: LongPollManager
+        store: any BackedUpStore, responder: Responder, backupQueue: WorkQueue<BackupCommand>,
+        limits: BackupLimits, longPolls: LongPollManager
     ) {
-        environment = core.environment
-        self.core = core
+        environment = store.core.environment
+        core = store.core
+        self.store = store
+        self.limits = limits
         transport = responder.transport
         self.backupQueue = backupQueue
         self.responder = responder
@@ -55,7 +59,7 @@ package final class BackupDownloads: EnvironmentAccess {
         switch query {
         case .list:
             guard begin(query, plan.traits, on: handle) else { return }
-            backupQueue.deliver(.list(handle))
+            backupQueue.deliver(store.hasCheckpoints ? .list(handle) : .listFrozen(handle, store.stay?.id))
         case .fetch(let id?, _):
             open(LogPosition(index: id.index, term: id.term), query, plan.traits, on: handle)
         case .create, .fetch(nil, _):
@@ -72,6 +76,9 @@ package final class BackupDownloads: EnvironmentAccess {
     func resume(
         _ query: BackupQuery, _ plan: LocalPlan, holding wanted: LogIndex, _ waiter: Waiter, isOver: Bool
     ) {
+        guard store.hasCheckpoints else {
+            return open(store.frozen.position, query, plan.traits, on: waiter.handle)
+        }
         let newest = core.node.replica.checkpoint.position
         if newest.index >= wanted { return open(newest, query, plan.traits, on: waiter.handle) }
         guard !isOver else {
@@ -86,13 +93,17 @@ package final class BackupDownloads: EnvironmentAccess {
     private func begin(
         _ query: BackupQuery, _ traits: RequestTraits, on handle: RequestHandle
     ) -> Bool {
-        guard active.count < BackupDownload.limit else {
+        guard active.count < BackupDownload.limit, limits.downloadCount < BackupLimits.maxDownloads else {
+            let limit: Int =
+                active.count < BackupDownload.limit ? BackupLimits.maxDownloads : BackupDownload.limit
             responder.reject(
                 handle, .overloaded, traits,
-                detail: "too many snapshot downloads are in progress (the limit is \(BackupDownload.limit))")
+                detail: "too many snapshot downloads are in progress (the limit is \(limit))")
             return false
         }
-        active[handle] = BackupDownload(query: query, traits: traits)
+        if active.updateValue(BackupDownload(query: query, traits: traits), forKey: handle) == nil {
+            limits.downloadCount += 1
+        }
         return true
     }
 
@@ -100,7 +111,10 @@ package final class BackupDownloads: EnvironmentAccess {
         _ position: LogPosition, _ query: BackupQuery, _ traits: RequestTraits, on handle: RequestHandle
     ) {
         guard begin(query, traits, on: handle) else { return }
-        backupQueue.deliver(.open(handle, position))
+        guard !store.hasCheckpoints else { return backupQueue.deliver(.open(handle, position)) }
+        let current: FrozenState = store.frozen
+        backupQueue.deliver(
+            .openFrozen(handle, current.shard, position, current.position == position ? current : nil))
     }
 
     /// Handles a result from the backup thread.
@@ -170,8 +184,12 @@ package final class BackupDownloads: EnvironmentAccess {
     }
 
     func remove(_ handle: RequestHandle) {
-        if active.removeValue(forKey: handle) != nil { backupQueue.deliver(.close(handle)) }
+        guard active.removeValue(forKey: handle) != nil else { return }
+        limits.downloadCount -= 1
+        backupQueue.deliver(.close(handle))
     }
+
+    func removeAll() { for handle in Array(active.keys) { remove(handle) } }
 
     /// Starts reading the next chunk for each client that has consumed most of the previous one.
     func readNextPieces() {

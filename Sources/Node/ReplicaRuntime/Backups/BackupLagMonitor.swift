@@ -17,6 +17,7 @@ package final class BackupLagMonitor: EnvironmentAccess {
 
     package let environment: NodeEnvironment
     private let core: ReplicaCore
+    private let store: any BackedUpStore
     private let uploads: WorkerPool
     private var plan: ScheduledBackups?
     private var origin: WallTime = WallTime(milliseconds: 0)
@@ -30,13 +31,14 @@ package final class BackupLagMonitor: EnvironmentAccess {
     private var handoverEnd: Instant?
     private var watermark: BackupWatermark?
 
-    init(core: ReplicaCore, records: ReplicaRecords, uploads: WorkerPool) {
-        environment = core.environment
-        self.core = core
+    init(store: any BackedUpStore, uploads: WorkerPool) {
+        environment = store.core.environment
+        core = store.core
+        self.store = store
         self.uploads = uploads
-        plan = core.environment.configuration.scheduledBackups
-        isFounder = core.raft.lastIndex == .zero || core.keyspace.history.isPendingRestore
-        if !isFounder { watermark = records.watermark }
+        plan = store.end == nil ? store.core.configuration.scheduledBackups : nil
+        isFounder = store.isNew
+        if !isFounder { watermark = store.watermark }
         // The age of the default namespace is unknown.
         start(origin: WallTime(milliseconds: 0))
     }
@@ -63,7 +65,7 @@ package final class BackupLagMonitor: EnvironmentAccess {
     /// An upper bound of the age of the oldest applied write that the destination lacks, or the replica's
     /// uptime if none is known.
     package var age: Instant.TimeAmount {
-        guard plan != nil else { return .zero }
+        guard plan != nil, store.end != .zero else { return .zero }
         sample()
         refine()
         let age: Instant.TimeAmount = lag.age(at: now)
@@ -108,7 +110,7 @@ package final class BackupLagMonitor: EnvironmentAccess {
     }
 
     func sample() {
-        let applied: LogIndex = core.keyspace.appliedIndex
+        let applied: LogIndex = store.appliedIndex
         let isWaitingToBootstrap: Bool = isFounder && applied == .zero
         let current: Instant? = core.isReady || isWaitingToBootstrap ? now : core.currentAsOf
         let wasComplete: Bool = lag.isComplete
@@ -125,9 +127,9 @@ package final class BackupLagMonitor: EnvironmentAccess {
         guard lag.age(at: now) > Self.tolerance else { return }
         var index: LogIndex = lag.restorable
         for _ in 0..<Self.maxEntriesWithoutCommand {
-            guard index < core.keyspace.appliedIndex else { return lag.skipToApplied() }
+            guard index < store.appliedIndex else { return lag.skipToApplied() }
             index = index.next
-            guard let entry: Entry = core.node.replica.cachedEntry(at: index) else { return }
+            guard let entry: Entry = store.cachedEntry(at: index) else { return }
             guard entry.kind == .command else { continue }
             if let time = entry.commandTime { lag.addBound(after: lag.restorable, instant(of: time)) }
             return
@@ -140,7 +142,7 @@ package final class BackupLagMonitor: EnvironmentAccess {
             milliseconds: wall.milliseconds - (now - lag.completeUntil).milliseconds)
         let saved: BackupWatermark = BackupWatermark(index: lag.restorable, time: time)
         watermark = saved
-        uploads.run { [plan, directory = configuration.dataDirectory] in saved.write(to: directory, for: plan)
+        uploads.run { [plan, directory = store.directory] in saved.write(to: directory, for: plan)
         }
     }
 

@@ -4,22 +4,36 @@ import Primitives
 import Replication
 import Store
 
+/// Notices the steps of the wall clock.
+struct ClockOffset {
+    /// The wall clock minus the monotonic clock at the last call, in milliseconds.
+    private var last: Int64?
+
+    /// Returns by how many milliseconds the clock has stepped since the last call; nil if it has not.
+    mutating func step(at wall: WallTime) -> Int64? {
+        // A replica reads the wall clock when it wakes, which may be long after `now`.
+        let current: Int64 = wall.milliseconds - (Clock.now() - .zero).milliseconds
+        guard let previous = exchange(&last, with: current), abs(current - previous) > ClockStep.tolerance
+        else { return nil }
+        return current - previous
+    }
+}
+
 /// On a leader, records the steps of the clock in the log, so that a restore can find a time in it.
 final class ClockStepRecorder: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
-    /// The wall clock minus the monotonic clock in the last turn, in milliseconds.
-    private var offset: Int64?
+    private var offset: ClockOffset = ClockOffset()
     /// The time from the log's last entry to this replica's start, in which a step is not seen.
     private var downtime: ClockStep = ClockStep()
     private var hasCheckedDowntime: Bool = false
 
-    init(core: ReplicaCore, submitter: CommandSubmitter) {
+    init(core: ReplicaCore, lastIndex: LogIndex, submitter: CommandSubmitter) {
         environment = core.environment
         self.core = core
         self.submitter = submitter
-        downtime.index = core.raft.lastIndex.next
+        downtime.index = lastIndex.next
         downtime.from = core.keyspace.lastTime
         downtime.to = wall
     }
@@ -39,16 +53,12 @@ final class ClockStepRecorder: EnvironmentAccess {
 
     func check() {
         if !hasCheckedDowntime, core.currentAsOf != nil { checkDowntime() }
-        // A replica reads the wall clock when it wakes, which may be long after `now`.
-        let current: Int64 = wall.milliseconds - (Clock.now() - .zero).milliseconds
-        guard let previous = exchange(&offset, with: current), abs(current - previous) > ClockStep.tolerance,
-            core.isLeader
-        else { return }
+        guard let change = offset.step(at: wall), core.isLeader else { return }
         var step: RecordClockStep = RecordClockStep()
-        step.from = WallTime(milliseconds: wall.milliseconds - (current - previous))
+        step.from = WallTime(milliseconds: wall.milliseconds - change)
         step.to = wall
-        let correctedStart: WallTime = WallTime(milliseconds: downtime.to.milliseconds + current - previous)
-        if current < previous, downtime.from.milliseconds > 0, downtime.from <= correctedStart {
+        let correctedStart: WallTime = WallTime(milliseconds: downtime.to.milliseconds + change)
+        if change < 0, downtime.from.milliseconds > 0, downtime.from <= correctedStart {
             step.atStart = downtime
             step.atStart?.from = correctedStart
         }

@@ -18,12 +18,13 @@ struct IncrementalCopy: Sendable {
     let reserve: Int
     let reports: Mailbox<ReplicaInput>
     var manifest: ManifestWriter = ManifestWriter()
+    var shard: ShardStay?
 
     func run() {
         do {
             try write(to: try plan.open())
-            reports.deliver(.incrementalBackup(upTo: LogIndex(name.last), failure: nil))
-        } catch { reports.deliver(.incrementalBackup(upTo: nil, failure: "\(error)")) }
+            reports.deliver(.incrementalBackup(upTo: LogIndex(name.last), failure: nil), for: shard)
+        } catch { reports.deliver(.incrementalBackup(upTo: nil, failure: "\(error)"), for: shard) }
     }
 
     func write(to destination: any BackupDestination) throws {

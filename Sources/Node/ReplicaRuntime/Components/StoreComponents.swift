@@ -23,8 +23,8 @@ struct StoreComponents {
             uploads: base.shared.workers.uploads(for: base.environment),
             reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent }, queues: base.queues)
         downloads = BackupDownloads(
-            core: base.core, responder: base.responder, backupQueue: base.queues.backups,
-            longPolls: handlers.longPolls)
+            store: backups.store, responder: base.responder, backupQueue: base.queues.backups,
+            limits: base.queues.backupLimits, longPolls: handlers.longPolls)
         exporter = MetricsExporter(
             core: base.core, metrics: base.metrics, resources: resources, consistency: consistency,
             backups: backups,

@@ -38,13 +38,18 @@ package final class LoadedReplica: @unchecked Sendable {
         settings.options.maxBytesInFlight = node.memory.share(
             of: settings.options.maxBytesInFlight, divisor: divisor)
         settings.replicaLimits.quiescenceDelay = configuration.heartbeat * Self.quiescenceHeartbeats
+        if configuration.scheduledBackups != nil {
+            settings.replicaLimits.backupJournalBytes = ShardRecords.journalBytes(
+                within: node.memory, divisor: divisor)
+        }
         try Files.createDirectory(ReplicaDirectory.parent(in: node.dataDirectory))
         try Files.syncDirectory(node.dataDirectory)
         var state: Restored<PosixDisk> = try restore(
             settings, disk: PosixDisk(), seed: seed, now: Clock.now())
         if let note = recordNamespace(state.replica.keyspace) { state.notes.append(note) }
         backupWriter = ReplicaResources.backupWriter(of: state.directory)
-        records = ReplicaRecords(reading: configuration)
+        records = ReplicaRecords(
+            reading: configuration, shards: state.replica.keyspace.shards, rootCluster: rootCluster)
         restored = consume state
     }
 

@@ -88,7 +88,12 @@ package final class InputRouter: EnvironmentAccess {
         case .fatal(let reason): environment.failure = reason
         case .peer(let report): peerRouter.route(report)
         case .fetchAllowed(let command): snapshots.beginFetch(command)
-        case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
+        case .backup(let report):
+            // Only the store that has the request knows its handle.
+            backups.carrier?.wakeDownloads(report.handle)?.handleReport(report, onDamage: handleCheckpoint)
+            downloads.handleReport(report, onDamage: handleCheckpoint)
+        case .inShard(let stay, let input): backups.carrier?.route(input, to: stay)
+        case .finalBackup: preconditionFailure("only a carried shard ends while its replica runs")
         case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)
         case .incrementalBackup(let last, let failure): backups.recordIncremental(upTo: last, failure)
         case .probes(let reports): serviceChecks.probes.finish(reports)

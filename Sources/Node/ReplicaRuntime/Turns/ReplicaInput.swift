@@ -31,6 +31,10 @@ package enum ReplicaInput: Sendable {
     case scheduledBackup(BackupProgress?, failure: String?)
     /// An incremental backup file was written, or failed.
     case incrementalBackup(upTo: LogIndex?, failure: String?)
+    /// The last entries of a shard that has ended in this group were copied, or that has failed.
+    case finalBackup(failure: String?)
+    /// A report about the backups of a carried shard.
+    indirect case inShard(ShardStay, ReplicaInput)
     /// The digest of a state copy for the consistency check; nil if hashing was aborted.
     case hashed(DigestRound, UInt64?)
 }

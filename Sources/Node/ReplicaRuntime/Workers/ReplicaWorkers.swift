@@ -15,7 +15,8 @@ package struct ReplicaQueues {
     package let mailbox: Mailbox<ReplicaInput>
     let disk: WorkQueue<LogCommand> = WorkQueue(capacity: ReplicaQueues.capacity)
     let checkpoints: WorkQueue<CheckpointCommand> = WorkQueue(capacity: 4_096)
-    let backups: WorkQueue<BackupCommand> = WorkQueue(capacity: 256)
+    let backups: WorkQueue<BackupCommand> = WorkQueue(capacity: 1_024)
+    let backupLimits: BackupLimits = BackupLimits()
 
     package init() throws(SystemError) { mailbox = try Mailbox(capacity: ReplicaQueues.capacity) }
 }
