@@ -26,6 +26,8 @@ public struct Replica: Sendable {
         public var pendingReads = 65_536
         /// The most bytes of applied entries kept in memory for followers that lag.
         public var entryCacheBytes = 8 << 20
+        /// The most bytes of entries that the carried shards keep for their backups; 0 without backups.
+        package var backupJournalBytes: Int = 0
         /// The maximum bytes of commands in one forward message.
         public var forwardBytes = 1 << 20
         /// The longest time for which a leader collects writes while earlier ones are uncommitted.

@@ -313,6 +313,7 @@ private func replay<D: Disk>(
     let commit = min(hardState.commit, max(log.terms.lastIndex, base.keyspace.appliedIndex))
     var members = base.reference.configuration
     var logBytes = 0
+    var journals = ShardJournals(of: base.keyspace, maxBytes: settings.replicaLimits.backupJournalBytes)
     while base.keyspace.appliedIndex < commit {
         let first = base.keyspace.appliedIndex.next
         for entry in try log.entries(from: first, to: commit.next, maxBytes: 4 << 20) {
@@ -323,13 +324,7 @@ private func replay<D: Disk>(
                     base.keyspace.skip(index: entry.index, term: entry.term)
                     break
                 }
-                let outcome: EntryOutcome = base.keyspace.applyInGroup(
-                    encoded: entry.payload, index: entry.index, term: entry.term)
-                // Discard the store's notifications, because no clients are waiting during startup.
-                _ = base.keyspace.takeNotifications()
-                if case .shard(_, let slot) = outcome {
-                    _ = base.keyspace.shards.all[slot].keyspace.takeNotifications()
-                }
+                journals.apply(entry, to: &base.keyspace)
             case .configuration:
                 members = try Configuration(decoding: entry.payload)
                 base.keyspace.skip(index: entry.index, term: entry.term)
@@ -357,8 +352,10 @@ private func replay<D: Disk>(
             TermFingerprint.init)
     }
     let raft = Raft(options: settings.options, restored: restored, seed: seed, now: now)
-    return Replica(
+    var replica: Replica = Replica(
         raft: raft, keyspace: base.keyspace, configuration: members, tail: tail, checkpoint: base.reference,
         limits: settings.replicaLimits, logBytes: tail.reduce(logBytes) { $0 + $1.payload.count + 40 },
         now: now)
+    replica.adopt(journals)
+    return replica
 }

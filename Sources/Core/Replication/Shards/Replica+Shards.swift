@@ -18,6 +18,12 @@ package struct RemovedShard: Sendable {
     package let record: ShardRecord
     package let keyspace: Keyspace
     package let journal: ShardJournal
+
+    package init(record: ShardRecord, keyspace: Keyspace, journal: ShardJournal) {
+        self.record = record
+        self.keyspace = keyspace
+        self.journal = journal
+    }
 }
 
 extension Replica {
@@ -63,6 +69,7 @@ extension Replica {
             guard exchange(&carried[slot].isActive, with: isActive) != isActive else { continue }
             if isActive { restartTimers(ofSlot: slot, at: now) } else { markDue(slot) }
         }
+        keepJournalsForBackups()
         shardChanges += 1
     }
 

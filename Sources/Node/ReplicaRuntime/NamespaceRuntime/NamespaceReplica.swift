@@ -106,6 +106,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         base.admission.scheduler.onResume = { [weak self] in if self?.isClosed == false { self?.wake() } }
         carried.onInput = base.admission.scheduler.onResume
         base.delegates.shards = carried
+        keeper.delaysDrop = carried.backups.delaysDrop(of:)
         components.drain.areDependentsDrained = { [unowned carried] in carried.isDrained }
     }
 

@@ -38,7 +38,7 @@ final class StoreTurn {
 
     /// Follows the effects of the turn's entries.
     func settle() {
-        backups.sampleLag()
+        backups.settle()
         handlers.deferred.checkIfDue()
         handlers.messages.wakeSenders()
     }

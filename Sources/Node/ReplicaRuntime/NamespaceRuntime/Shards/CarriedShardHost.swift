@@ -17,6 +17,7 @@ final class CarriedShardHost: EnvironmentAccess {
     private let replica: ReplicaComponents
     private let root: RootLink
     private let outlet: ShardOutlet
+    let backups: CarrierBackups
     /// The entries of the shards that the catalogue gives to the group, or moves to it.
     private var entries: [ShardID: Namespace] = [:]
     /// With those that have left, and still finish their requests.
@@ -50,10 +51,17 @@ final class CarriedShardHost: EnvironmentAccess {
         self.replica = replica
         self.root = root
         self.outlet = outlet
+        backups = CarrierBackups(
+            beside: replica.operations.backups, limits: replica.base.queues.backupLimits,
+            rootCluster: replica.base.records.rootCluster)
+        backups.wake = { [unowned self] stay in
+            if let turn = serving[stay.id], turn.record.epoch == stay.epoch { wake(turn) }
+        }
+        backups.wakeDownloads = { [unowned self] in wakeOwner(of: $0)?.components.store.downloads }
     }
 
     var isEmpty: Bool { all.isEmpty }
-    var isDrained: Bool { all.allSatisfy(\.isDrained) }
+    var isDrained: Bool { all.allSatisfy(\.isDrained) && !backups.isWriting }
     var isIdle: Bool { all.allSatisfy(\.shard.isIdle) }
     /// Whether a shard has requests that wait or stream. Any other request is activity in the group.
     var hasClients: Bool { !busy.isEmpty || !awake.isEmpty && !awake.allSatisfy(\.isQuiet) }
@@ -79,6 +87,7 @@ final class CarriedShardHost: EnvironmentAccess {
     func update(_ shards: [Namespace]) {
         entries = Dictionary(shards.map { ($0.shardID, $0) }) { first, _ in first }
         seenChanges = nil
+        backups.update(entries)
         followState()
     }
 
@@ -116,6 +125,7 @@ final class CarriedShardHost: EnvironmentAccess {
             all.first { $0.record == (shard.record.id, shard.record.epoch) }?.shard.core
                 .keep(lastState: shard.keyspace)
         }
+        backups.finish(removed)
         discard(removed)
     }
 
@@ -143,10 +153,12 @@ final class CarriedShardHost: EnvironmentAccess {
         serving[entry.shardID] = turn
         byNumber[turn.number] = turn
         wake(turn)
+        backups.attach(entry, turn.shard.backups)
     }
 
     private func close(_ turn: CarriedShardTurn) {
         turn.shard.close()
+        turn.shard.components.store.downloads.removeAll()
         byNumber[turn.number] = nil
         all.removeAll { $0 === turn }
         busy.removeAll { $0 === turn }

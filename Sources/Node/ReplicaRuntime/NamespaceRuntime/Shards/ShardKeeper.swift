@@ -57,6 +57,8 @@ final class ShardKeeper: EnvironmentAccess {
     private var nextReview: Instant = .never
     /// What was proposed or reported since the last retry.
     private var requested: Set<[UInt64]> = []
+    /// Whether the backups still lack a shard's last entries.
+    var delaysDrop: (ShardID) -> Bool = { _ in false }
 
     init(core: ReplicaCore, submitter: CommandSubmitter, root: RootLink, group: Namespace) {
         environment = core.environment
@@ -131,7 +133,8 @@ final class ShardKeeper: EnvironmentAccess {
         }
         let changes: [ChangeShard] = pendingChanges
         let reports: [EndShardMove] = catalogue.entries.compactMap(endOfMove)
-        for change in changes where requested.insert([change.shard.rawValue, change.epoch]).inserted {
+        let due: [ChangeShard] = changes.filter { $0.step != .drop || !delaysDrop($0.shard) }
+        for change in due where requested.insert([change.shard.rawValue, change.epoch]).inserted {
             submitter.submit(.act(AnyAction(change)), to: .carrier, deadline: retryAt) { _ in }
         }
         for report in reports where requested.insert([report.shard.rawValue, report.epoch, 0]).inserted {
