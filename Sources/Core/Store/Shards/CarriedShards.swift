@@ -99,6 +99,11 @@ package struct CarriedShards: Sendable {
         all.insert(shard, at: slot)
     }
 
+    mutating func remove(at slot: Int) {
+        ids.remove(at: slot)
+        all.remove(at: slot)
+    }
+
     /// Adds up a size over the shards. The sealed copy of the own store shares that store's memory.
     func total(_ size: (borrowing Keyspace) -> Int) -> Int {
         var total: Int = 0

@@ -36,12 +36,18 @@ package struct ChangeShard: Action {
         case activate
         /// Frees the shard's state.
         case drop
+        /// Stops the shard, whose index is ``position``, and creates its children, unless it has an obstacle.
+        case divide
+        /// Seals a divided shard, and serves its children.
+        case commit
+        /// Removes a divided shard's children, and serves it again.
+        case abort
     }
 
     package static let code: ActionCode = ActionCode(122, 1)
     package var step: Step = .create
     package var shard: ShardID = .zero
-    /// The number of the move, or for a drop that of the record.
+    /// The number of the move, or for a drop or a division that of the record.
     package var epoch: UInt64 = 0
     /// Whether the shard is the group's own store.
     package var isOwn: Bool = false
@@ -51,6 +57,8 @@ package struct ChangeShard: Action {
     package var entries: [ShardEntry] = []
     /// Whether the shard was sealed for so long that its clients could not renew their leases.
     package var endsOutage: Bool = false
+    /// Set for the steps of a division. A commit or an abort needs only its ID.
+    package var plan: DivisionPlan?
     package init() {}
 
     package init(_ step: Step, of shard: ShardID, epoch: UInt64) {
@@ -62,8 +70,8 @@ package struct ChangeShard: Action {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&step, &shard, &epoch)
         try f.hidden(&isOwn, &attempt, &position)
-        try f.hidden(&bytes, &entries, &endsOutage)
-        try f.check(shard != .carrier)
+        try f.hidden(&bytes, &entries, &endsOutage, &plan)
+        try f.check(shard != .carrier && plan.map { position < $0.oldCount } ?? true)
     }
 
     /// A sealed shard serves nobody, so its last steps go ahead on a full node.

@@ -13,6 +13,8 @@ extension Keyspace {
             case .begin: beginArrival(change, replacing: &replaced)
             case .receive, .load, .follow, .activate: continueArrival(change)
             case .drop: drop(change, replacing: &replaced)
+            case .divide: prepareDivision(change)
+            case .commit, .abort: endDivision(change)
             }
         let result: ShardChange = ShardChange {
             $0.isAccepted = isAccepted

@@ -35,11 +35,11 @@ extension Keyspace {
         _ payload: [UInt8], to address: ShardID, index: LogIndex, term: Term, limit: Int
     ) -> EntryOutcome {
         if address == .carrier {
+            let change: ChangeShard? = (try? Command(decoding: payload))?.operation.action as? ChangeShard
+            // The followers then learn of the commit first, and divide at the same time as the leader.
+            if change?.step == .divide, limit < .max { return .deferred }
             let outcome: Outcome = apply(encoded: payload, index: index, term: term)
-            guard let change = (try? Command(decoding: payload))?.operation.action as? ChangeShard else {
-                return .own(outcome)
-            }
-            return perform(change)
+            return change.map { perform($0) } ?? .own(outcome)
         }
         guard let slot = shards.slot(of: address), acceptsWrites(slot) else {
             advance(to: index, term, command: payload)

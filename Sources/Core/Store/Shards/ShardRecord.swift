@@ -5,9 +5,9 @@ package struct ShardRecord: FieldCodable, Equatable {
     package enum Phase: UInt8, BinaryCodable, Sendable {
         /// The group serves the shard.
         case active = 1
-        /// The shard's writes are rejected for a moment, while its namespace is divided.
+        /// The shard's writes are rejected until its division, or that of its parent, is decided.
         case paused
-        /// The shard has its last entry in this group, and continues in another.
+        /// The shard has its last entry in this group, and continues in another or in its children.
         case sealed
         /// The shard's checkpoint is arriving from another group.
         case receiving
@@ -31,13 +31,19 @@ package struct ShardRecord: FieldCodable, Equatable {
     package var termOffset: Int64 = 0
     /// Distinguishes the copies that the source's leaders have begun to send. Later ones are higher.
     package var attempt: UInt64 = 0
+    /// When the shard was sealed or paused.
     package var sealedAt: WallTime = WallTime(milliseconds: 0)
+    /// The latest division that the shard was checked for, and what has prevented it.
+    var division: ShardID = .zero
+    var obstacle: String?
+    /// Set while the division that has created the shard is undecided.
+    var parent: ShardID?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id, &epoch, &phase)
         try f.hidden(&lastMove, &termOffset, &attempt)
-        try f.hidden(&sealedAt)
+        try f.hidden(&sealedAt, &division, &obstacle, &parent)
     }
 
     /// Returns the shard's term for an entry of the group's log.

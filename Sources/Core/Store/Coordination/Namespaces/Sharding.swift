@@ -1,6 +1,6 @@
 import Primitives
 
-/// How a namespace's keys, locks and queues are divided among its shards. It is fixed at creation.
+/// How a namespace's keys, locks and queues are divided among its shards. A ``Division`` multiplies them.
 ///
 /// Each shard is a catalogue entry of its own, named `NAME.INDEX`, so it is backed up like a namespace
 /// without shards.
@@ -24,8 +24,10 @@ package struct Sharding: FieldCodable, Equatable {
     }
 
     /// Returns the shard of a key or of a resource's name. Stored data depends on this function.
-    package func shard(of name: [UInt8]) -> Int {
-        var hash = fnv1a(name[..<(separator(in: name) ?? name.count)])
+    package func shard(of name: [UInt8]) -> Int { unsafe name.withUnsafeBytes { unsafe shard(ofBytes: $0) } }
+
+    func shard(ofBytes name: UnsafeRawBufferPointer) -> Int {
+        var hash = unsafe fnv1a(name[..<(separator(in: name) ?? name.count)])
         // The low bits of FNV-1a depend only on the low bits of the input, so apply SplitMix64's finalizer.
         hash = (hash ^ hash >> 30) &* 0xbf58_476d_1ce4_e5b9
         hash = (hash ^ hash >> 27) &* 0x94d0_49bb_1331_11eb
@@ -35,7 +37,8 @@ package struct Sharding: FieldCodable, Equatable {
     /// Returns the shard that holds every possible key of a range; nil if the range spans shards.
     package func shard(of range: KeyRange) -> Int? {
         if count == 1 || range == .only(range.start) { return shard(of: range.start) }
-        guard let separator = separator(in: range.start), let end = range.end,
+        guard let separator = unsafe range.start.withUnsafeBytes({ unsafe separator(in: $0) }),
+            let end = range.end,
             let limit = KeyRange.prefix(Array(range.start[...separator])).end,
             !limit.lexicographicallyPrecedes(end)
         else { return nil }
@@ -43,10 +46,10 @@ package struct Sharding: FieldCodable, Equatable {
     }
 
     /// Returns the position of the slash that ends the hashed segments; nil if the whole name is hashed.
-    private func separator(in name: [UInt8]) -> Int? {
+    private func separator(in name: UnsafeRawBufferPointer) -> Int? {
         guard depth > 0 else { return nil }
         var remaining = depth
-        for index in name.indices where name[index] == UInt8(ascii: "/") {
+        for index in 0..<name.count where unsafe name[index] == UInt8(ascii: "/") {
             remaining -= 1
             if remaining == 0 { return index }
         }
