@@ -115,19 +115,42 @@ package enum NamespaceSubcommands {
 
     struct Change: RequestCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Change a namespace's replicas, nodes, size limit or leader zone.")
+            commandName: "set",
+            abstract: "Change a namespace's replicas, nodes, size limit, leader zone or shards.")
         @Argument(help: "The namespace.") var name: String
         @OptionGroup var settings: Settings
+        @Option(
+            help: ArgumentHelp(
+                "Divide it into this many shards, a multiple of its current number.", valueName: "number"))
+        var shards: Int?
+        @Option(
+            help: ArgumentHelp(
+                "Keep names in one shard if this many of their leading /-separated segments are equal.",
+                valueName: "number"))
+        var depth: Int?
         @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        var waiting: Instant.TimeAmount { shards == nil ? .zero : .seconds(30) }
+
         func request() throws -> ParleyRequest {
+            guard depth == nil || shards != nil else { throw CommandFailure.usage("--depth needs --shards") }
             let isZoneOnly: Bool =
-                settings.replicas == nil && settings.nodes == nil && settings.maxBytes == nil
+                settings.replicas == nil && settings.nodes == nil && settings.maxBytes == nil && shards == nil
             guard !isZoneOnly || settings.leaderZone != nil else {
-                throw CommandFailure.usage("specify --replicas, --nodes, --max-bytes or --leader-zone")
+                throw CommandFailure.usage(
+                    "specify --replicas, --nodes, --max-bytes, --leader-zone or --shards")
             }
             let path: String =
                 isZoneOnly && name == "default" ? "/placement" : ParleyRequest.path("/ns", name)
-            return .json("PATCH", path, jsonObject(settings.write))
+            let body: [UInt8] = jsonObject { json in
+                settings.write(to: &json)
+                if let shards { json.field("shards", shards) }
+                if let depth { json.field("depth", depth) }
+            }
+            var request: ParleyRequest = .json("PATCH", path, body)
+            // A repetition waits for the same division.
+            request.isIdempotent = shards != nil
+            return request
         }
     }
 

@@ -59,21 +59,47 @@ extension RouteEntry {
         ])
 
     private static func place(_ name: String, _ method: HTTP.Method) -> RouteEntry {
-        write(name, method, "/ns/{namespace}", .of(PutNamespace.self)) { (reply: Reply<PutNamespace>) in
-            .json(reply.output.isNew ? 201 : 200) { NamespaceWriter().write(reply.output.shards, to: &$0) }
-        } _: { api, request throws(Problem) in
-            try placement(request, api, isUpdate: method == .patch)
+        write(name, method, "/ns/{namespace}", .of(PutNamespace.self), Parameter.routing) {
+            api, request throws(Problem) in
+            let name: String = try namespaceName(request, orShard: method == .patch)
+            let body: AuthRequestBody = try AuthRequestBody(
+                request, api, ["replicas", "nodes", "shards", "depth", "max_bytes", "leader_zone", "pinned"])
+            if method == .patch, api.settings.dividesNamespaces, let action = try division(body, of: name) {
+                return try plan(action, method, request, api, allowsHold: false) { describe($0.output) }
+            }
+            let action: PutNamespace = try placement(body, of: name, isUpdate: method == .patch)
+            return try plan(action, method, request, api, allowsHold: false) { describe($0.output) }
         }
     }
 
-    private static func placement(_ request: RequestContext, _ api: HTTPAPI, isUpdate: Bool)
+    private static func describe(_ change: NamespaceChange) -> ResponseBody {
+        .json(change.isNew ? 201 : 200) { NamespaceWriter().write(change.shards, to: &$0) }
+    }
+
+    /// Returns nil unless the body has shards or a depth.
+    private static func division(_ body: AuthRequestBody, of name: String) throws(Problem) -> DivideNamespace?
+    {
+        guard let sharding = try sharding(body, isUpdate: false) else { return nil }
+        guard Namespace.split(name).shard == nil else {
+            throw Problem.invalid("shards", "applies to a whole namespace, not to one shard")
+        }
+        // A division can be refused after it has begun, and must then have changed nothing.
+        if let other = body.json.members?.first(where: { $0.name != "shards" && $0.name != "depth" }) {
+            throw Problem.invalid(other.name, "can't be changed together with shards: use two requests")
+        }
+        var action: DivideNamespace = DivideNamespace()
+        action.name = name
+        action.count = sharding.count
+        action.depth = sharding.depth > 0 ? sharding.depth : nil
+        return action
+    }
+
+    private static func placement(_ body: AuthRequestBody, of name: String, isUpdate: Bool)
         throws(Problem) -> PutNamespace
     {
         var action: PutNamespace = PutNamespace()
-        action.name = try namespaceName(request, orShard: isUpdate)
+        action.name = name
         action.isUpdate = isUpdate
-        let body: AuthRequestBody = try AuthRequestBody(
-            request, api, ["replicas", "nodes", "shards", "depth", "max_bytes", "leader_zone", "pinned"])
         action.maxBytes = try maxBytes(body.json["max_bytes"], of: action.name)
         action.leaderZone = try leaderZone(body, of: action.name)
         action.sharding = try sharding(body, isUpdate: isUpdate)
@@ -155,7 +181,9 @@ extension RouteEntry {
             guard let value = body.json[name] else { return nil }
             guard !isUpdate else {
                 throw Problem.invalid(
-                    name, "can't be changed: create another namespace, and export and import")
+                    name,
+                    "can't be changed: export the keys, delete the namespace, create it again under the "
+                        + "same name, and import them")
             }
             guard let number = value.integer.map({ Int($0) }), range.contains(number) else {
                 throw Problem.invalid(name, "must be from \(range.lowerBound) to \(range.upperBound)")
@@ -240,6 +268,8 @@ extension HTTPAPI {
                 "the deletion of '\(name)' is pending, and \(nodes.joined(separator: ", ")) may still serve "
                     + "it: create it once they are back or have been removed")
         case .restoreConflict(let reason): Problem(.restoreConflict, reason)
+        case .indivisible(let name, let reason):
+            Problem.invalid("shards", "of '\(name)' were not changed, because \(reason)")
         case .unknownZone(let zone, let known):
             Problem.invalid(
                 "leader_zone",
@@ -297,12 +327,15 @@ extension HTTPAPI {
 
 extension WritePlan {
     /// The namespace that this write deletes, if any.
-    package var deletedNamespace: String? {
+    package var deletedNamespace: String? { action(DeleteNamespace.self)?.name }
+
+    package var division: DivideNamespace? { action(DivideNamespace.self) }
+
+    private func action<Wanted: Action>(_: Wanted.Type) -> Wanted? {
         // Comparing types is far cheaper than a cast that fails.
         guard case .act = responseKind, case .operation(let operation) = change,
-            let action = operation.action,
-            type(of: action) == DeleteNamespace.self
+            let action = operation.action, type(of: action) == Wanted.self
         else { return nil }
-        return (action as? DeleteNamespace)?.name
+        return action as? Wanted
     }
 }

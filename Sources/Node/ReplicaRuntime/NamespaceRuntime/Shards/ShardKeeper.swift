@@ -10,15 +10,24 @@ package struct ShardCatalogue: Equatable, Sendable {
     let entries: [Namespace]
     /// A lower ID that no entry has belongs to a shard that no longer exists.
     private let lastID: ShardID
+    /// Set while a division of the namespace is undecided.
+    let division: Division?
 
     package init(of group: Namespace, in root: Keyspace) {
         entries = group.isCarrier ? root.shards(of: group.baseName) : [group]
         lastID = group.isCarrier ? root.lastGroupID : .zero
+        division = root.division(of: group.baseName).flatMap { $0.state == .preparing ? $0 : nil }
     }
 
     init() {
         entries = []
         lastID = .zero
+        division = nil
+    }
+
+    func agenda(of group: GroupID, with shards: CarriedShards, at time: WallTime) -> DivisionAgenda {
+        DivisionAgenda(
+            of: group, with: shards, entries: entries, division: division, lastID: lastID, at: time)
     }
 
     /// Returns the entries that a carrier's shards have, or will have when they have arrived.
@@ -41,10 +50,12 @@ package struct ShardCatalogue: Equatable, Sendable {
     }
 }
 
-/// On a group's leader, brings its shards in line with the catalogue: it creates, sends and drops them, and
-/// reports how their moves have ended.
+/// On a group's leader, brings its shards in line with the catalogue: it creates, sends, divides and drops
+/// them, and reports how their moves and divisions have ended.
 final class ShardKeeper: EnvironmentAccess {
     private static let retryInterval: Instant.TimeAmount = .seconds(1)
+    /// For how long paused shards wait for those of the other groups.
+    private static let maxPause: Instant.TimeAmount = .seconds(5)
 
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -57,6 +68,8 @@ final class ShardKeeper: EnvironmentAccess {
     private var nextReview: Instant = .never
     /// What was proposed or reported since the last retry.
     private var requested: Set<[UInt64]> = []
+    /// The division for which the group is prepared, and since when this leader knows that.
+    private var prepared: (id: ShardID, since: Instant)?
 
     init(core: ReplicaCore, submitter: CommandSubmitter, root: RootLink, group: Namespace) {
         environment = core.environment
@@ -97,7 +110,10 @@ final class ShardKeeper: EnvironmentAccess {
     }
 
     func advance() {
-        guard group.isCarrier || !senders.isEmpty || group.residence.destination != nil else {
+        guard
+            group.isCarrier || !senders.isEmpty || group.residence.destination != nil
+                || catalogue.division != nil
+        else {
             return nextReview = .never
         }
         let leads: Bool =
@@ -129,15 +145,30 @@ final class ShardKeeper: EnvironmentAccess {
             guard let destination = entry.residence.destination else { continue }
             senders.append(ShardSender(entry, to: destination, core: core, submitter: submitter, root: root))
         }
-        let changes: [ChangeShard] = pendingChanges
+        let agenda: DivisionAgenda = catalogue.agenda(of: group.group, with: core.groupStore.shards, at: wall)
+        let changes: [ChangeShard] = agenda.changes + pendingChanges(beside: agenda)
         let reports: [EndShardMove] = catalogue.entries.compactMap(endOfMove)
-        for change in changes where requested.insert([change.shard.rawValue, change.epoch]).inserted {
+        for change in changes where requested.insert(change.identity).inserted {
             submitter.submit(.act(AnyAction(change)), to: .carrier, deadline: retryAt) { _ in }
         }
         for report in reports where requested.insert([report.shard.rawValue, report.epoch, 0]).inserted {
             root.send(.submit(AnyAction(report)))
         }
-        if !changes.isEmpty || !reports.isEmpty { nextReview = retryAt }
+        if let report = agenda.report { send(report) }
+        if !changes.isEmpty || !reports.isEmpty || agenda.report != nil { nextReview = retryAt }
+    }
+
+    /// An own store can't resume, but it is the only parent, so its report always completes the division.
+    private func send(_ report: ReportDivision) {
+        guard requested.insert([report.id.rawValue]).inserted else { return }
+        let since: Instant = prepared.flatMap { $0.id == report.id ? $0.since : nil } ?? now
+        prepared = (report.id, since)
+        var report: ReportDivision = report
+        if report.obstacle == nil, now - since >= Self.maxPause {
+            report.obstacle =
+                "one of its groups did not respond in time: check it with parley ns show, and retry"
+        }
+        root.send(.submit(AnyAction(report)))
     }
 
     /// The record of a shard that the catalogue lists in this group; nil if the group lacks it so far.
@@ -167,7 +198,7 @@ final class ShardKeeper: EnvironmentAccess {
         return EndShardMove(of: entry, hasArrived: false)
     }
 
-    private var pendingChanges: [ChangeShard] {
+    private func pendingChanges(beside agenda: DivisionAgenda) -> [ChangeShard] {
         guard group.isCarrier else { return [] }
         let shards: CarriedShards = core.groupStore.shards
         let creations: [ChangeShard] = foundingShards.filter { shards.slot(of: $0.shardID) == nil }.map {
@@ -177,7 +208,7 @@ final class ShardKeeper: EnvironmentAccess {
             return change
         }
         let obsolete: [ShardRecord] = shards.all.map(\.record).filter {
-            $0.phase != .gone && catalogue.isObsolete($0, in: group.group)
+            $0.phase != .gone && !agenda.keeps($0.id) && catalogue.isObsolete($0, in: group.group)
         }
         return creations + obsolete.map { ChangeShard(.drop, of: $0.id, epoch: $0.epoch) }
     }
@@ -186,5 +217,12 @@ final class ShardKeeper: EnvironmentAccess {
 extension Namespace {
     fileprivate func hasSameMove(as other: Namespace) -> Bool {
         shardID == other.shardID && residence.lastEpoch == other.residence.lastEpoch
+    }
+}
+
+extension ChangeShard {
+    /// Equal for the repetitions of a step.
+    fileprivate var identity: [UInt64] {
+        [shard.rawValue, epoch, UInt64(step.rawValue), plan?.id.rawValue ?? 0]
     }
 }
