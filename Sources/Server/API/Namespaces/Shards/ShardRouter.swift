@@ -42,6 +42,9 @@ package struct ShardRouter {
     private let addressed: Int?
     /// The history that the positions of merged responses name.
     private var history: UInt32?
+    private var rootHistory: UInt32?
+    private var lineage: ShardLineage = ShardLineage()
+    private var leases: LeaseLocations?
 
     /// `name` is that of the namespace, or of one of its shards.
     package init(_ name: String, _ sharding: Sharding, api: HTTPAPI) {
@@ -49,13 +52,18 @@ package struct ShardRouter {
         (self.sharding, self.api) = (sharding, api)
     }
 
-    /// Returns a router whose positions name these shards. A shard that is restored or created again is
-    /// another group, and a rebuilt cluster has another root history.
-    package func naming(_ shards: [Namespace], in root: Keyspace) -> ShardRouter {
+    /// Returns a router whose positions name these shards. A shard keeps its ID when it moves, but not
+    /// when it is restored or created again. A rebuilt cluster has another root history.
+    package func naming(_ shards: [Namespace], in root: Keyspace, leases: LeaseLocations? = nil)
+        -> ShardRouter
+    {
         var router: ShardRouter = self
-        router.history = root.positionHistory.map { history in
-            UInt32(truncatingIfNeeded: fnv1a("\(history) \(shards.map(\.group.rawValue))".utf8))
+        router.rootHistory = root.positionHistory
+        router.history = root.positionHistory.map {
+            StreamPosition.history(of: shards.map(\.shardID), in: $0)
         }
+        router.lineage = root.lineage(of: shards)
+        router.leases = leases
         return router
     }
 
@@ -66,7 +74,9 @@ package struct ShardRouter {
             request.query.isEmpty || (try? Query(parsing: request.query))?["fence"] == nil,
             let key = PercentEncoding.decode(request.path[4...])
         else { return nil }
-        return route(request, to: [sharding.shard(of: key)])
+        let shard: Int = sharding.shard(of: key)
+        // Only the lineage tells whether the addressed shard has had the key.
+        return addressed ?? shard == shard ? .shard(shard, request) : nil
     }
 
     package func route(_ request: HTTP.Request) -> ShardRoute {
@@ -88,6 +98,7 @@ package struct ShardRouter {
                     .crossShard,
                     "\(resources) need a namespace without shards, and '\(namespace)' has \(sharding.count)"))
         }
+        if entry.pattern.hasPrefix("/leases/"), let route = routeLease(request, on: entry) { return route }
         switch plan {
         case .write(let write): return route(request, write, on: entry)
         case .importLines: return routeImport(request, on: entry)
@@ -118,6 +129,28 @@ package struct ShardRouter {
         default:
             return entry.isAuthRoute ? .shard(addressed ?? 0, request) : needsShard(request, entry.pattern)
         }
+    }
+
+    // MARK: Leases
+
+    /// Finds a lease under the address that it had before a division; nil if that was not divided.
+    private func routeLease(_ request: HTTP.Request, on entry: RouteEntry) -> ShardRoute? {
+        var candidates: [Int] =
+            addressed.map(lineage.successors(ofIndex:))
+            ?? (lineage.unsharded == nil ? [] : Array(0..<sharding.count))
+        guard candidates.count > 1, let lease = api.capture(of: request, on: entry) else { return nil }
+        let key: LeaseLocations.Key = LeaseLocations.Key(history: history, addressed: addressed, lease: lease)
+        let known: Int? = leases?.shard(of: key)
+        // A client may choose an ID again in another shard, but a generated one is unique.
+        if let known, lease.starts(with: "l-".utf8) { return .shard(known, request) }
+        let isHold: Bool = entry.properties.holdsOpen
+        if isHold, let addressed { return .shard(addressed, request) }
+        if let index = candidates.firstIndex(where: { $0 == known }) { candidates.swapAt(0, index) }
+        let context: MergeContext = context(request, api.traits(of: request))
+        return .merged(
+            LeaseSearch(request, among: candidates, isHold: isHold, context) { [leases] in
+                leases?.record($0, of: key)
+            })
     }
 
     // MARK: Writes
@@ -240,7 +273,10 @@ package struct ShardRouter {
         if case .range(let range) = read.target, range.content == .count {
             return .merged(BroadcastMerger(.count, context))
         }
-        let position = cursor.flatMap { ListMerger.Cursor($0, of: query.fingerprint, shards: sharding.count) }
+        let position = cursor.flatMap {
+            ListMerger.Cursor($0, of: query.fingerprint, shards: sharding.count)
+                ?? lineage.cursor(continuing: $0, of: query.fingerprint)
+        }
         if let cursor, position == nil {
             return .rejected(
                 parameters.invalid(.cursor, cursor, "must be the 'next' value from the same list"))
@@ -257,23 +293,27 @@ package struct ShardRouter {
         let single: Int? = (shards.count == 1 ? shards.first ?? nil : nil) ?? addressed
         // A shard checks its own positions.
         if let single, watch.position?.numbers.count ?? 1 == 1 { return route(request, to: [single]) }
-        if watch.position?.belongs(to: history, shards: sharding.count) == false {
-            return .rejected(HTTPAPI.foreignPosition)
+        var start: StreamPosition? = watch.position
+        if let position = start, !position.belongs(to: history, shards: sharding.count) {
+            guard let numbers = lineage.numbers(continuing: position, root: rootHistory) else {
+                return .rejected(HTTPAPI.foreignPosition)
+            }
+            start = StreamPosition(numbers, history: history)
         }
-        if let single, let position = watch.position {
+        if let single, let position = start {
             let resumed: HTTP.Request = request.replacingFields([("last-event-id", nil)])
                 .replacingParameters([("from", "\(position.numbers[single])"), ("snapshot", nil)])
             return route(resumed, to: [single])
         }
         // Revision 1 is the beginning of every shard.
-        var start: StreamPosition? = watch.position
         if start == nil, case .from(let revision) = watch.request.start {
-            guard revision.rawValue == 1 else {
+            guard revision.rawValue == 1 || lineage.precedesShards(revision.rawValue) else {
                 return .rejected(
                     Problem(
                         .crossShard, "this watch spans shards, so from must be a position, not a revision"))
             }
-            start = StreamPosition(Array(repeating: 1, count: sharding.count), history: history)
+            start = StreamPosition(
+                Array(repeating: revision.rawValue, count: sharding.count), history: history)
         }
         guard read.freshness.minRevision == nil else {
             return needsShard(request, "min_revision on this range")
@@ -297,7 +337,8 @@ package struct ShardRouter {
             return .rejected(
                 Problem(.crossShard, "the request spans shards of '\(namespace)'\(which), where \(rule)"))
         }
-        guard addressed ?? shard == shard else {
+        // A client may still use the name that the shard's parent had.
+        if let addressed, addressed != shard, !lineage.successors(ofIndex: addressed).contains(shard) {
             let name = sharding.name(ofShard: shard, in: namespace)
             return .rejected(
                 Problem(.crossShard, "the request belongs to the shard \(name): use /ns/\(namespace)"))

@@ -1,0 +1,96 @@
+import HTTP
+import Primitives
+import Testing
+import Watches
+
+@testable import API
+@testable import Store
+
+/// The namespace `s`, which had no shards up to revision 40, then two, and now has four.
+private struct Divided {
+    var root: Keyspace = Keyspace()
+    let leases: LeaseLocations = LeaseLocations()
+    let plan: DivisionPlan = DivisionPlan { ($0.id, $0.oldCount, $0.sharding.count) = (ShardID(10), 2, 4) }
+
+    init() {
+        root.setHistory(HistoryStamp(origin: nil, id: HistoryID(5), since: .zero))
+        var lineage: ShardLineage = ShardLineage()
+        lineage.latest = plan
+        lineage.layouts = [
+            ShardLineage.Layout {
+                ($0.shards, $0.history, $0.revision) = ([ShardID(2)], HistoryID(7), Revision(40))
+            },
+            ShardLineage.Layout { $0.shards = [ShardID(3), ShardID(4)] },
+        ]
+        root.coordination.set(RowKey(.shardLineage, "s"), lineage)
+    }
+
+    func route(_ method: HTTP.Method, _ target: String, in name: String = "s") -> ShardRoute {
+        let shards: [Namespace] = (0..<4).map { index in
+            Namespace { ($0.name, $0.residence.shard) = ("s.\(index)", plan.childID(at: index)) }
+        }
+        let router: ShardRouter = ShardRouter(name, plan.sharding, api: api).naming(
+            shards, in: root, leases: leases)
+        return router.quickRoute(request(method, target)) ?? router.route(request(method, target))
+    }
+
+    /// Returns the queries that the shards get; none if the request is not merged.
+    func queries(for target: String) -> [String] {
+        guard case .merged(let merger) = route(.get, target) else { return [] }
+        var queries: [String] = []
+        while case .request(let sent, _)? = merger.next() {
+            queries.append(String(decoding: sent.query, as: UTF8.self))
+        }
+        return queries
+    }
+}
+
+@Suite struct DividedRoutingTests {
+    @Test func `a child continues a watch from its parent's revision`() {
+        let divided: Divided = Divided()
+        let two: StreamPosition = StreamPosition(
+            [50, 60], history: StreamPosition.history(of: [ShardID(3), ShardID(4)], in: 5))
+        #expect(divided.queries(for: "/watch?from=\(two)") == ["from=50", "from=60", "from=50", "from=60"])
+        for from in ["41", "p41-7"] {
+            #expect(divided.queries(for: "/watch?from=\(from)") == Array(repeating: "from=41", count: 4))
+        }
+        for from in ["42", "p42-7", "p41-8", "p50.60-1"] {
+            #expect(divided.queries(for: "/watch?from=\(from)").isEmpty)
+        }
+    }
+
+    @Test(arguments: ["a", "b", "c", "d", "e", "f"]) func `a parent's name reaches only its children`(
+        key: String
+    ) {
+        let divided: Divided = Divided()
+        let shard: Int = divided.plan.sharding.shard(of: Array(key.utf8))
+        for addressed in 0..<4 {
+            let routed: Int? =
+                if case .shard(let index, _) = divided.route(.get, "/kv/\(key)", in: "s.\(addressed)") {
+                    index
+                } else { nil }
+            #expect(routed == (addressed == shard || addressed == shard % 2 ? shard : nil))
+        }
+    }
+
+    @Test func `a lease is searched among the children, and then remembered`() {
+        let divided: Divided = Divided()
+        var asked: [Int] = []
+        var status: Int = 0
+        if case .merged(let search) = divided.route(.post, "/leases/l-5.1/renew", in: "s.1") {
+            while status == 0, let step = search.next() {
+                if case .respond(let response) = step { status = Int(response.status) }
+                guard case .request(_, let shard) = step else { continue }
+                asked.append(shard)
+                let body: [UInt8] = Array(#"{"code":"lease_not_found"}"#.utf8)
+                search.receive(
+                    head: Response(status: shard == 3 ? 200 : 404), body: body, isLast: true, from: shard)
+            }
+        }
+        #expect(asked == [1, 3] && status == 200)
+        guard case .shard(3, _) = divided.route(.delete, "/leases/l-5.1", in: "s.1") else {
+            Issue.record("the lease was searched again")
+            return
+        }
+    }
+}
