@@ -7,6 +7,7 @@ import Testing
     private static let starts: Set<String> = [
         "Keyspace.swift", "CheckpointContents.swift", "DataDirectory.swift", "IdentityFile.swift",
         "ClosedReplica.swift", "Restore.swift", "Replica+ResourceLimits.swift", "StoreGhost.swift",
+        "CarriedShards.swift",
     ]
     /// The files that may compare a replica's level with the oldest one that is served.
     private static let gates: Set<String> = ["Replica+Level.swift", "OlderPeers.swift"]

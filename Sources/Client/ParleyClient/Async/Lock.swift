@@ -56,10 +56,11 @@ struct LockHolder: Sendable {
         wait: Duration?, _ body: @escaping @Sendable (AsyncParley.Lock) async throws -> Output
     ) async throws -> Output {
         let start = ContinuousClock.now
-        let shard = try await shard()
         var (hasConnected, wasAcquired) = (false, false)
         while true {
             do {
+                // The namespace may have been divided since the last attempt.
+                let shard = try await shard()
                 return try await shard.withGrantedLease(timing) { lease in
                     hasConnected = true
                     let remaining = wait.map { max(.zero, $0 - (.now - start)) } ?? Self.maxWait

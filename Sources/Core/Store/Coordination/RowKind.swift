@@ -225,6 +225,10 @@ public enum RowKind: UInt8, Sendable {
     case namespace = 121
     /// A group that carries shards, keyed by its ID.
     case carrier = 137
+    /// The latest division of a namespace, keyed by its name. This and the next kind exist from level 6.
+    case division = 150
+    /// The layouts that a namespace had before its divisions, keyed by its name.
+    case shardLineage = 151
     /// The name of a deleted namespace; from level 6 with the time of its creation.
     case deletedNamespace = 122
     /// The highest Raft group ID ever assigned; a single row.

@@ -71,13 +71,15 @@ extension Keyspace {
         let accessVersion: UInt64
         let schedule: Schedule?
         let shards: [[UInt8]]
+        let division: Division?
     }
 
     private func settingState(_ setting: Setting) -> SettingState {
         SettingState(
             settings: encoded(setting), owner: owner(of: setting), accessVersion: access.version,
             schedule: setting.kind == .schedule ? schedule(setting.name) : nil,
-            shards: setting.kind == .namespace ? shards(of: setting.name).map { $0.encoded } : [])
+            shards: setting.kind == .namespace ? shards(of: setting.name).map { $0.encoded } : [],
+            division: setting.kind == .namespace ? division(of: setting.name) : nil)
     }
 
     /// Whether a conditional command that was just applied left its setting as it was.

@@ -36,7 +36,8 @@ final class RootGateway {
         case .submit(let action): root.submit(erased: action)
         case .deliver(let id, let change, let group):
             courier.deliver(change, to: group) { reply(.delivered(id: id, $0)) }
-        case .release(let command, let shard): courier.release(command, in: shard)
+        case .release(let command, let shard):
+            courier.release(command, in: shard, of: replica.namespace.baseName)
         case .relocate(let node): if root.memberList.member(node) != nil { root.relocate(node) }
         case .catchUp(let id):
             root.catchUp { [unowned root] in

@@ -261,7 +261,7 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     package func update(_ namespace: Namespace, shards: ShardCatalogue) {
         invariant(namespace.group == directory.group, "a replica never changes its group")
-        if namespace != placement.namespace { recordActivity() }
+        if namespace != placement.namespace || shards.division != nil { recordActivity() }
         if namespace.version != placement.namespace.version { components.operations.backups.flush() }
         placement.namespace = namespace
         environment.isJoining = namespace.isJoining(directory.replica)

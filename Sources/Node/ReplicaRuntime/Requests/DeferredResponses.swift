@@ -3,7 +3,7 @@ import NodeServices
 import Primitives
 
 /// Delays the responses to writes whose effect takes longer than their entry: changes of the members, and
-/// deletions of namespaces. These are rare, and polling avoids adding a check to every write.
+/// deletions and divisions of namespaces. These are rare, and polling avoids adding a check to every write.
 final class DeferredResponses: EnvironmentAccess {
     private struct Wait {
         let handle: RequestHandle

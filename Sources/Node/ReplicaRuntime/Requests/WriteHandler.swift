@@ -83,6 +83,7 @@ package final class WriteHandler: EnvironmentAccess {
             inFlight[handle]?.audited.details.isUnchanged = true
         }
         if deferred.deferDeletion(plan, id, outcome, on: handle) { return }
+        if deferred.deferDivision(plan, id, outcome, on: handle) { return }
         if replies.begin(plan, id, outcome, on: handle) { return }
         if plan.sending != nil, messages.track(plan, id, outcome, on: handle) { return }
         if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
@@ -161,6 +162,7 @@ package final class WriteHandler: EnvironmentAccess {
         if core.keyspace.agreedLevel < .newest, case .operation(let change) = plan.change,
             core.keyspace.lacksSupport(forSettingsIn: change)
                 || core.keyspace.lacksSupport(forSequencesIn: change)
+                || core.keyspace.lacksSupport(forDivisionIn: change)
         {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }

@@ -245,6 +245,7 @@ extension Keyspace {
         let createdAt: WallTime? = shards(of: name).map(\.createdAt).min()
         for entry in shards(of: name) + carriers(of: name) { remove(entry) }
         removeRestoreJob(of: name)
+        forgetDivisions(of: name)
         suspendGrants(on: name)
         guard !hasForgottenNamespaces else { return }
         if let createdAt, rules.forgetsRemovedNames {

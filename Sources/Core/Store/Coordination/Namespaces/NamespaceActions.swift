@@ -9,6 +9,7 @@ enum NamespaceActions {
         SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self, InheritLocks.self,
         DelayLocks.self, ReportDeletedLocks.self, ChangeFleetSettings.self, ExpireHosts.self,
         ReadmitHost.self, ReportQuotaUsage.self, SetQuotaShares.self, MoveShard.self, EndShardMove.self,
+        DivideNamespace.self, ReportDivision.self,
     ]
 }
 

@@ -40,13 +40,16 @@ public enum NamespaceRejection: Error, Sendable, Equatable {
     case unknownZone(String, known: [String])
     /// This namespace is pinned to `node`, which would be drained or removed.
     case pinned(String, node: String)
+    /// This namespace can't get the requested shards.
+    case indivisible(String, reason: String)
 }
 
 extension NamespaceRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
         case .notFound, .unknownNode, .noRestore: .notFound
-        case .needsConfirmation, .restoreConflict, .unknownZone, .pinned, .deletionPending: .conflict
+        case .needsConfirmation, .restoreConflict, .unknownZone, .pinned, .deletionPending, .indivisible:
+            .conflict
         case .exists, .notReady, .tooFewNodes, .needsNodes, .nodeDraining, .noReplacement: .conflict
         case .nodeFull, .tooMany, .noCapacity, .overLimit: .full
         }
@@ -70,6 +73,7 @@ extension NamespaceRejection: BinaryCodable {
         case .restoreConflict(let reason): writer.tagged(15, reason)
         case .unknownZone(let zone, let known): writer.tagged(16, zone, known)
         case .deletionPending(let name, let nodes): writer.tagged(235, name, nodes)
+        case .indivisible(let name, let reason): writer.tagged(35, name, reason)
         case .pinned(let name, let node): writer.tagged(195, name, node)
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
             writer.tagged(7, name, nodes, unreachable, isMoving)
@@ -98,6 +102,7 @@ extension NamespaceRejection: BinaryCodable {
         case 15: self = .restoreConflict(try reader.next())
         case 16: self = .unknownZone(try reader.next(), known: try reader.next())
         case 235: self = .deletionPending(try reader.next(), nodes: try reader.next())
+        case 35: self = .indivisible(try reader.next(), reason: try reader.next())
         case 195: self = .pinned(try reader.next(), node: try reader.next())
         default: throw .malformed
         }

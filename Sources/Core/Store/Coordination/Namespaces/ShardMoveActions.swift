@@ -28,7 +28,7 @@ package struct MoveShard: NamespaceAction, Equatable {
         }
         guard entry.residence.lastEpoch == lastEpoch, entry.residence.destination == nil, entry.servesClients,
             let carrier = state.carrier(destination), carrier.baseName == entry.baseName,
-            carrier.servesClients, carrier.group != entry.group
+            carrier.servesClients, carrier.group != entry.group, !state.isDividing(entry.baseName)
         else { return NamespaceChange() }
         entry.residence.lastEpoch += 1
         entry.residence.destination = destination

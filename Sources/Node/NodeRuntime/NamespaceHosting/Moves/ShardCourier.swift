@@ -21,6 +21,7 @@ final class ShardCourier: EnvironmentAccess, PeerDelegate {
     private struct Release {
         let command: CoordinationCommand
         let shard: ShardID
+        let namespace: String
         let deadline: Instant
         var attempts: Int = 0
     }
@@ -68,15 +69,27 @@ final class ShardCourier: EnvironmentAccess, PeerDelegate {
         send(.act(AnyAction(change)), to: .carrier, in: entry) { completion($0?.output()) }
     }
 
-    func release(_ command: CoordinationCommand, in shard: ShardID) {
+    func release(_ command: CoordinationCommand, in shard: ShardID, of namespace: String) {
         guard releases.count < Self.maxReleases else { return }
-        send(Release(command: command, shard: shard, deadline: now + Self.releasePatience))
+        send(
+            Release(
+                command: command, shard: shard, namespace: namespace, deadline: now + Self.releasePatience))
     }
 
     private func send(_ release: Release) {
         var retry: Release = release
         retry.attempts += 1
-        guard let entry = host.shardNames[release.shard].flatMap({ host.catalogue[$0] }) else { return }
+        guard let entry = host.shardNames[release.shard].flatMap({ host.catalogue[$0] }) else {
+            // A release has no effect in the children that lack its lease or its request.
+            for child in root.core.keyspace.successors(of: release.shard, in: release.namespace)
+            where releases.count < Self.maxReleases {
+                releases.append(
+                    Release(
+                        command: release.command, shard: child.shardID, namespace: release.namespace,
+                        deadline: release.deadline))
+            }
+            return
+        }
         // The move may not have ended, or a further one may have begun.
         let target: Namespace =
             release.attempts.isMultiple(of: 2) ? host.destination(of: entry) ?? entry : entry

@@ -14,7 +14,9 @@ final class RelayedHold: RelayedWork {
     private static let margin = Instant.TimeAmount.milliseconds(250)
 
     private unowned let service: RelayService
-    private let namespace: Namespace
+    private var namespace: Namespace
+    /// After a division, the further shards that may have the lease.
+    private var candidates: [Namespace] = []
     /// The request that continues the hold, with the client's credentials.
     private let request: Request
     private var hold: HoldDescriptor
@@ -54,14 +56,29 @@ final class RelayedHold: RelayedWork {
 
     /// Continues the hold at a replica.
     func attach() {
+        followDivision()
         let call = RelayCall(request, to: namespace, for: writer.handle, hold: hold, through: service.client)
         (self.call, input, skipsLine, lastHeard) = (call, [], true, service.now)
         call.start { [self] in handle($0) }
     }
 
+    /// Replaces a divided shard with its children, of which the hold tries one after the other.
+    private func followDivision() {
+        guard service.client.host.shardNames[namespace.shardID] == nil else { return }
+        let root: Keyspace = service.client.root.core.keyspace
+        let children: [Namespace] = root.successors(of: namespace.shardID, in: namespace.baseName)
+        guard let first = children.first else { return }
+        call.take()?.cancel()
+        namespace = first
+        candidates = children.dropFirst() + candidates
+    }
+
     private func handle(_ event: RelayCall.Event) {
         guard case .part(let head, _, let body, let isLast) = event else {
             call = nil
+            let old: ShardID = namespace.shardID
+            followDivision()
+            guard namespace.shardID == old else { return attach() }
             if case .failed(let problem) = event, problem.code == .namespaceNotFound { end(problem) }
             return
         }
@@ -71,10 +88,15 @@ final class RelayedHold: RelayedWork {
         guard status == 200 else {
             guard isLast else { return }
             call = nil
+            if HTTPAPI.mayLackLease(status: status), !candidates.isEmpty {
+                namespace = candidates.removeFirst()
+                return attach()
+            }
             // The lease has ended, or the client has lost its permission.
             if status < 500, status != 429 { end(Array("{\"error\":".utf8) + input.dropLast() + "}\n".utf8) }
             return
         }
+        candidates = []
         while let end = input.firstIndex(of: UInt8(ascii: "\n")) {
             let line = Array(input[...end])
             input.removeFirst(line.count)
@@ -97,6 +119,7 @@ final class RelayedHold: RelayedWork {
     }
 
     func checkTimeouts() {
+        followDivision()
         // No replica of the old group will renew the lease, and the new one may have given it away.
         if let current = service.client.host.catalogue[namespace.name], current.shardID != namespace.shardID {
             let detail: String =

@@ -25,6 +25,7 @@ final class NamespaceRouter: EnvironmentAccess {
     private let relay: RelayService
     let responder: NamespaceResponder
     private var parked: ParkedRequests = ParkedRequests()
+    private let leases: LeaseLocations = LeaseLocations()
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
 
@@ -222,7 +223,9 @@ final class NamespaceRouter: EnvironmentAccess {
         }
         // Parse the body, and multiply the request, only for a known user.
         responder.admit(pending, .denialsOnly) { [self] _ in
-            switch quick ?? router.naming(shards, in: root.core.keyspace).route(pending.request) {
+            switch quick
+                ?? router.naming(shards, in: root.core.keyspace, leases: leases).route(pending.request)
+            {
             case .shard(let index, let request):
                 pending.request = request
                 select(index, of: sharding, for: pending)

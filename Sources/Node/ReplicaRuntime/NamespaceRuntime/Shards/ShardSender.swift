@@ -213,7 +213,7 @@ final class ShardSender: EnvironmentAccess {
             followSteps += 1
             isCaughtUp = isCaughtUp || change.payloadSize < Self.sealBytes
             keepJournal(after: sentIndex)
-        case .create, .seal, .cancel, .activate, .drop: break
+        case .create, .seal, .cancel, .activate, .drop, .divide, .commit, .abort: break
         }
     }
 }

@@ -43,11 +43,12 @@ async def hold_lock(
     end = now() + wait
     path = f"/{kind}s/{segment(name)}"
     action = f"{path}/{'acquire' if kind == 'lock' else 'campaign'}"
-    leases = await _leases_path(transport, path)
     has_connected = False
     while True:
         async with AsyncExitStack() as stack:
             try:
+                # The namespace may have been divided since the last attempt.
+                leases = await _leases_path(transport, path)
                 lease = await stack.enter_async_context(_granted(transport, leases, *outlasting(ttl)))
             except (UnavailableError, OutcomeUnknownError) as error:
                 # A failure of the first request may mean wrong settings.

@@ -31,6 +31,7 @@ package struct BeginRestore: AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> RestoreJob {
         guard state.memberList.version > 0 else { throw .coordination(.member(.unsupportedByCluster)) }
+        try state.checkNoDivision(beforeRestoring: job.name)
         var job: RestoreJob = job
         let replaced: [Namespace] = try state.entries(replacedBy: job)
         // An unfinished restore has no data of its own, so it can be repeated as it was started.
