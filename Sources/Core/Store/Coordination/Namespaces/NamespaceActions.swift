@@ -10,6 +10,7 @@ enum NamespaceActions {
         DelayLocks.self, ReportDeletedLocks.self, ChangeFleetSettings.self, ExpireHosts.self,
         ReadmitHost.self, ReportQuotaUsage.self, SetQuotaShares.self, MoveShard.self, EndShardMove.self,
         DelayShardLocks.self, ConfirmShardDelay.self,
+        DivideNamespace.self, ReportDivision.self,
     ]
 }
 
