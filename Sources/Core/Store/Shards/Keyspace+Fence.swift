@@ -6,7 +6,7 @@ extension ShardRecord {
     /// Whether the group will never serve the shard again. No move has a higher number.
     package var isFenced: Bool { lastMove == .max }
     /// Whether the group has a whole state of the shard: the current one, or its last one here.
-    package var isComplete: Bool { phase.isOwned || phase == .sealed }
+    package var hasEntries: Bool { phase.isOwned || phase == .sealed }
 }
 
 extension CarriedShards {
@@ -19,7 +19,9 @@ extension Keyspace {
         var record: ShardRecord = shards.record(of: id) ?? ShardRecord { $0.phase = .gone }
         record.id = id
         record.lastMove = .max
-        if let slot = shards.slot(of: id), record.isComplete {
+        // A late commit of a division must not activate it either.
+        record.parent = nil
+        if let slot = shards.slot(of: id), record.hasEntries {
             if record.phase.isOwned { record.sealedAt = lastTime }
             record.phase = .sealed
             shards.all[slot].record = record

@@ -67,11 +67,6 @@ struct ClosedGroup {
     }
 }
 
-extension ShardRecord {
-    /// Whether the group has applied the shard's latest entries itself, so that it must back them up.
-    package var hasEntries: Bool { phase.isOwned || phase == .sealed }
-}
-
 extension Namespace {
     package static func isCarrierName(_ name: String) -> Bool { Namespace { $0.name = name }.isCarrier }
 }

@@ -18,7 +18,7 @@ package struct ReplicaLocks: Sendable {
         var state: Keyspace = state
         state.replayInGroup(unapplied)
         own = LockDelay(afterClosing: state)
-        for shard in state.shards.all where shard.record.isComplete {
+        for shard in state.shards.all where shard.record.hasEntries {
             shards[shard.record.id] = LockDelay(afterClosing: shard.keyspace)
         }
         self.hasData = hasData

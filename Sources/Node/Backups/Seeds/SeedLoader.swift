@@ -241,7 +241,7 @@ package struct SeedLoader: Sendable {
 extension Keyspace {
     /// Returns a shard of a survivor's state. The own store goes on after its seal, so the copy comes first.
     fileprivate func state(recovering shard: RestoreJob.Shard) -> Keyspace? {
-        if let carried = shards[shard.lostShard] { return carried.record.isComplete ? carried.keyspace : nil }
+        if let carried = shards[shard.lostShard] { return carried.record.hasEntries ? carried.keyspace : nil }
         return shards.ownPhase.isOwned && mismatch(with: shard) == nil ? ownStore : nil
     }
 }

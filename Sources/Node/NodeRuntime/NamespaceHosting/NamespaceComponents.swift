@@ -68,7 +68,7 @@ final class NamespaceComponents {
         quotas = QuotaController(root: root, host: host)
         monitor = NamespaceMonitor(
             root: root, host: host, relay: relay, ports: ports.monitor, sizeLimits: sizeLimits)
-        advisor = GrowthAdvisor(root: root, host: host, calls: calls, sharesGroups: false)
+        advisor = GrowthAdvisor(root: root, host: host, calls: calls, sharesGroups: root.configuration.sharesGroups)
         let survey: ReplicaSurvey = ReplicaSurvey(
             root: root, peerChannel: base.peerChannel, responder: base.responder, host: host,
             validator: replica.network.validator, peerSender: replica.network.peerSender)

@@ -22,7 +22,7 @@ package struct ShardPosition: FieldCodable, Equatable {
     package static func all(in applied: Keyspace, followedBy unapplied: [Entry]) -> [ShardPosition] {
         var last: Keyspace = applied
         last.replayInGroup(unapplied)
-        return last.shards.all.filter(\.record.isComplete).map { shard in
+        return last.shards.all.filter(\.record.hasEntries).map { shard in
             ShardPosition {
                 $0.record = shard.record
                 $0.isCommitted = applied.shards.record(of: shard.record.id) == shard.record

@@ -26,7 +26,8 @@ extension Keyspace {
         do {
             let index: Int = Int(change.position)
             let children: [Keyspace] = try parent.divided(as: index, by: plan)
-            for (position, child) in zip(plan.children(ofParent: index), children) {
+            for (position, var child) in zip(plan.children(ofParent: index), children) {
+                child.beginBackupHistory(ofShard: plan.childID(at: position))
                 shards.set(CarriedShard(record.child(plan.childID(at: position)), child))
             }
             // The backups of an own store replay its group's log, and would apply what a pause rejects.
@@ -53,6 +54,7 @@ extension Keyspace {
             return true
         }
         shards.all[slot].record.phase = .sealed
+        shards.all[slot].record.sealedAt = lastTime
         for child in children {
             shards.all[child].record.phase = .active
             shards.all[child].record.parent = nil

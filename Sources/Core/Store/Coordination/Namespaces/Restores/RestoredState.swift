@@ -4,7 +4,7 @@ extension Keyspace {
     /// The rows that only the root group may have, or that the new group sets itself.
     private static let clusterRows: [RowKind] = [
         .namespace, .deletedNamespace, .lastGroup, .restoreJob, .placementSettings, .shardIndex,
-        .openUserManagement, .deletedLocks, .quotaReport, .counterTime, .carrier,
+        .openUserManagement, .deletedLocks, .quotaReport, .counterTime, .carrier, .division, .shardLineage,
     ]
 
     /// Returns why this state can't become a shard of a restore; nil if it can.

@@ -37,6 +37,9 @@ package struct SitePlacer {
             old[index].residence = Residence()
         }
         for carrier in state.carriers { state.remove(carrier) }
+        for name in Set(old.map(\.baseName)).sorted() where state.isDividing(name) {
+            state.coordination.remove(RowKey(.division, name))
+        }
         var entries: [Namespace] = place(old, room: \.maxBytes)
         if entries.contains(where: \.isDeferred) {
             let largest: Int = old.map(size).max() ?? 0
