@@ -71,6 +71,20 @@ import Testing
         #expect(load(7) == 0)
     }
 
+    @Test mutating func `new machines get replicas of each namespace`() {
+        catalogue = Catalogue(nodes: 3)
+        for (name, count) in [("archive", 12), ("orders", 2)] {
+            #expect(
+                catalogue.run(PutNamespace { ($0.name, $0.sharding) = (name, Sharding { $0.count = count }) })
+                    == nil)
+            for shard in catalogue.store.keyspace.shards(of: name) { catalogue.settle(shard.name) }
+        }
+        for node in 4...6 { catalogue.add("n\(node)") }
+        _ = settle()
+        #expect(Set(catalogue.nodes("orders.0") + catalogue.nodes("orders.1")).count == 6)
+        #expect((1...6).map(load) == [7, 7, 7, 7, 7, 7])
+    }
+
     @Test mutating func `a move that waits for a dead voter is repaired`() throws {
         let nodes = catalogue.nodes("ns0")
         let spare = try #require((1...6).map { "n\($0)" }.first { !nodes.contains($0) })

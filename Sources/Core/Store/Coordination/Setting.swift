@@ -77,7 +77,7 @@ extension Keyspace {
         SettingState(
             settings: encoded(setting), owner: owner(of: setting), accessVersion: access.version,
             schedule: setting.kind == .schedule ? schedule(setting.name) : nil,
-            shards: setting.kind == .namespace ? shards(of: setting.name).map { $0.encoded } : [])
+            shards: setting.kind == .namespace ? requestedShards(of: setting.name).map { $0.encoded } : [])
     }
 
     /// Whether a conditional command that was just applied left its setting as it was.
@@ -97,7 +97,7 @@ extension Keyspace {
         case .binding: return access.identities.bindings[name].map { [$0] }
         case .quota: return quota(name).map { [$0.maxBytes] }
         case .namespace:
-            let shards: [Namespace] = shards(of: name)
+            let shards: [Namespace] = requestedShards(of: name)
             return shards.isEmpty ? nil : shards.flatMap(Self.values(ofShard:))
         case .queue: return queue(name).map { [$0.settings] }
         case .topic: return topic(name).map { [$0.retention] }
@@ -133,7 +133,7 @@ extension Keyspace {
         guard satisfies(condition) else { return .rejected(.preconditionFailed(current: nil)) }
         var command: CoordinationCommand = command
         if condition.mustMatch, let put = command.action as? PutNamespace {
-            command = .act(AnyAction(put.updating(shards(of: put.name))))
+            command = .act(AnyAction(put.updating(requestedShards(of: put.name))))
         }
         let before: SettingState = settingState(condition.setting)
         let outcome: Outcome = apply(command, id: id, term: term)

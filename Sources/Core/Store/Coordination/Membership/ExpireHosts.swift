@@ -13,7 +13,7 @@ package struct ExpireHosts: Action {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ClusterMembers {
-        let hosts: [NodeID] = state.emptyHosts(among: nodes, catalogue: state.namespaces())
+        let hosts: [NodeID] = state.emptyHosts(among: nodes, catalogue: state.groups())
         guard !hosts.isEmpty else { return state.memberList }
         var list: ClusterMembers = state.memberList
         list.remove(hosts)

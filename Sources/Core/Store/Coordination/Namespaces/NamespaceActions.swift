@@ -9,6 +9,7 @@ enum NamespaceActions {
         SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self, InheritLocks.self,
         DelayLocks.self, ReportDeletedLocks.self, ChangeFleetSettings.self, ExpireHosts.self,
         ReadmitHost.self, ReportQuotaUsage.self, SetQuotaShares.self, MoveShard.self, EndShardMove.self,
+        AddCarriers.self, RemoveCarrier.self,
     ]
 }
 
@@ -31,6 +32,8 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     package var maxBytes: Int?
     /// Empty for none. Nil keeps the current one.
     package var leaderZone: String?
+    /// Whether the shards of a new namespace begin in carriers. The proposing node sets this, from level 6.
+    package var sharesGroups: Bool = false
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -38,6 +41,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         try f.hidden(&isUpdate, extendedBy: &maxBytes, unless: nil, and: &leaderZone, unless: nil)
         try f.hidden(&replicaCount)
         try f.hidden(&nodes)
+        try f.marker(2, &sharesGroups)
         try f.hidden(&sharding)
         try f.hidden(&unreachable)
         let base = isUpdate ? Namespace.split(name).namespace : name
@@ -58,7 +62,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         guard state.memberList.version > 0 else { throw .coordination(.member(.unsupportedByCluster)) }
         try state.checkLeaderZone(leaderZone, among: state.memberList.active)
-        var shards = state.shards(of: name)
+        let shards: [Namespace] = state.requestedShards(of: name)
         guard !shards.isEmpty else {
             guard !isUpdate, !listsNodesOfAllShards else { throw .namespace(.notFound(name)) }
             return try create(in: &state)
@@ -69,19 +73,67 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             guard shards.allSatisfy(wanted.matches) else { throw .namespace(.exists(name)) }
             return NamespaceChange { $0.shards = shards }
         }
+        try update(in: &state)
+        return NamespaceChange { $0.shards = state.requestedShards(of: name) }
+    }
+
+    private func update(in state: inout Keyspace) throws(Rejection) {
+        let shards: [Namespace] = state.shards(of: name)
         let changesReplicas: Bool = maxBytes == nil && leaderZone == nil || requestedCount != nil
         guard !changesReplicas || shards.allSatisfy(\.isReady) else { throw .namespace(.notReady(name)) }
-        var placer = ReplicaPlacer(state, namespaces: state.namespaces(), unreachable: unreachable)
-        for index in shards.indices {
-            shards[index].maxBytes = maxBytes ?? shards[index].maxBytes
-            shards[index].leaderZone = leaderZone ?? shards[index].leaderZone
-            guard changesReplicas else { continue }
-            shards[index].replicaCount = requestedCount ?? shards[index].replicaCount
-            shards[index].isPinned = nodes != nil
-            shards[index].assign(to: try hosts(of: shards[index], in: state, &placer), because: .request)
+        var placer = ReplicaPlacer(state, namespaces: state.groups(), unreachable: unreachable)
+        var carriers: [Namespace] = state.carriers(of: shards[0].baseName)
+        if shards[0].baseName != name {
+            if changesReplicas, try redirect(shards[0], among: carriers, in: &state, &placer) { return }
+            carriers.removeAll { !changesReplicas || $0.group != shards[0].group }
         }
-        for shard in shards { state.set(shard) }
-        return NamespaceChange { $0.shards = shards }
+        // Such a carrier has no shard yet, and can't change its replicas.
+        let obsolete: [Namespace] = carriers.filter { changesReplicas && !$0.isReady }
+        var entries: [Namespace] = shards + carriers.filter { !obsolete.contains($0) }
+        for index in entries.indices {
+            if !entries[index].isCarrier { entries[index].maxBytes = maxBytes ?? entries[index].maxBytes }
+            entries[index].leaderZone = leaderZone ?? entries[index].leaderZone
+            guard changesReplicas else { continue }
+            entries[index].residence.target = nil
+            guard !entries[index].isCarried else { continue }
+            entries[index].replicaCount = requestedCount ?? entries[index].replicaCount
+            entries[index].isPinned = nodes != nil
+            entries[index].assign(to: try hosts(of: entries[index], in: state, &placer), because: .request)
+        }
+        for entry in entries { state.set(entry) }
+        for carrier in obsolete { state.remove(carrier) }
+    }
+
+    /// Chooses a carrier with the requested replicas for one shard, so that the others stay where they are.
+    /// Returns false if the shard's present group can change instead.
+    private func redirect(
+        _ shard: Namespace, among carriers: [Namespace], in state: inout Keyspace,
+        _ placer: inout ReplicaPlacer
+    ) throws(Rejection) -> Bool {
+        let isMoving: Bool = shard.residence.destination != nil
+        guard shard.isCarried || isMoving else { return false }
+        let others: [Namespace] = state.shards(of: shard.baseName).filter { $0.name != shard.name }
+        var wanted: Namespace = Namespace(carrierFor: state.requested(shard))
+        wanted.replicaCount = requestedCount ?? wanted.replicaCount
+        wanted.isPinned = nodes != nil
+        let suitable: [Namespace] = carriers.filter { carrier in
+            carrier.replicaCount == wanted.replicaCount && carrier.isPinned == wanted.isPinned
+                && nodes.map { Set($0) == Set(carrier.desiredReplicas.map(\.nodeName)) } ?? true
+        }
+        func rank(_ carrier: Namespace) -> Int {
+            shard.needs(carrier.group) ? -1 : others.count { $0.finalGroup == carrier.group }
+        }
+        var entry: Namespace = shard
+        if let carrier = suitable.min(by: { rank($0) < rank($1) }) {
+            entry.residence.target = carrier.group == shard.group && !isMoving ? nil : carrier.group
+        } else {
+            guard isMoving || others.contains(where: { $0.needs(shard.group) }) else { return false }
+            guard state.mayAddCarriers(1) else { throw .namespace(.tooMany) }
+            let hosts: [ClusterMember] = try hosts(of: wanted, in: state, &placer)
+            entry.residence.target = state.addCarrier(wanted, on: hosts, because: .request).group
+        }
+        state.set(entry)
+        return true
     }
 
     private func matches(_ existing: Namespace) -> Bool {
@@ -126,16 +178,20 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             throw .namespace(.tooMany)
         }
         guard state.hasCapacity else { throw .coordination(.full) }
-        var placer = ReplicaPlacer(state, namespaces: state.namespaces(), unreachable: unreachable)
+        var placer = ReplicaPlacer(state, namespaces: state.groups(), unreachable: unreachable)
         template.replicaCount = requestedCount ?? state.defaultReplicaCount
         template.createdAt = state.lastTime
         template.maxBytes = maxBytes ?? 0
         template.leaderZone = leaderZone ?? ""
+        let awaitsLocks: Bool = state.rules.awaitsDeletedHolders && !state.deletedLocks(of: name).isEmpty
+        // Each shard inherits its locks together with the replicas of a group of its own.
+        let isCarried: Bool = sharesGroups && template.sharding.count > 1 && !awaitsLocks
+        let sets: [[ClusterMember]] = isCarried ? try replicaSets(for: template, in: state, &placer) : []
         var shards: [Namespace] = []
         for index in 0..<template.sharding.count {
             var shard = template
             shard.name = template.sharding.name(ofShard: index, in: name)
-            shard.reset(to: try hosts(of: shard, in: state, &placer))
+            if !isCarried { shard.reset(to: try hosts(of: shard, in: state, &placer)) }
             shards.append(shard)
         }
         // After a restore, the name may have been used between the backup and the failure.
@@ -143,12 +199,19 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             state.hasForgottenNamespaces || state.coordination.remove(RowKey(.deletedNamespace, name))
             || state.history.origin != nil
         state.settleGrants(on: name, isRestored: false)
-        let awaitsLocks: Bool = state.rules.awaitsDeletedHolders && !state.deletedLocks(of: name).isEmpty
         let countersFrom: WallTime? = isReused ? state.counterTimeOfReusedName() : nil
+        var carrier: Namespace = Namespace(carrierFor: shards[0])
+        carrier.continuesCounters = isReused
+        carrier.restored.countersFrom = countersFrom
+        let carriers: [Namespace] = sets.map { state.addCarrier(carrier, on: $0, because: .request) }
         for index in shards.indices {
-            shards[index].restored.countersFrom = countersFrom
-            shards[index].restored.awaitsLocks = awaitsLocks
             (shards[index].group, shards[index].continuesCounters) = (state.nextGroupID(), isReused)
+            if isCarried {
+                shards[index] = shards[index].arrived(in: carriers[index % carriers.count])
+            } else {
+                shards[index].restored.countersFrom = countersFrom
+                shards[index].restored.awaitsLocks = awaitsLocks
+            }
             state.set(shards[index])
         }
         let reportsGrants: Bool =
@@ -158,6 +221,21 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             $0.isNew = true
             $0.remainingGrants = reportsGrants ? state.access.grants(naming: name) : []
         }
+    }
+
+    /// Returns the nodes of each carrier of a new namespace.
+    private func replicaSets(for template: Namespace, in state: Keyspace, _ placer: inout ReplicaPlacer)
+        throws(Rejection) -> [[ClusterMember]]
+    {
+        var first: Namespace = template
+        first.name = template.sharding.name(ofShard: 0, in: name)
+        let usable: [ReplicaPlacer.Candidate] = placer.candidates.filter {
+            nodes == nil && $0.isReachable && !$0.isDraining && !$0.isFull && placer.fits(first, on: $0)
+        }
+        let sets: [[ClusterMember]] = ReplicaSets(for: first, among: usable)
+            .choose(template.sharding.count, from: usable)
+        guard state.mayAddCarriers(max(1, sets.count)) else { throw .namespace(.tooMany) }
+        return sets.isEmpty ? [try hosts(of: first, in: state, &placer)] : sets
     }
 
     private func hosts(of namespace: Namespace, in state: Keyspace, _ placer: inout ReplicaPlacer)
@@ -183,7 +261,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             if namespace.replica(on: node.id)?.isLeaving != false {
                 guard !node.isFull else { throw .namespace(.nodeFull(name)) }
                 try placer.checkCapacity(of: node, for: namespace)
-                placer.adjustLoad(of: node.id, by: 1, for: namespace.group)
+                placer.adjustLoad(of: node.id, by: 1, for: namespace)
             }
             named.append(node.member)
         }

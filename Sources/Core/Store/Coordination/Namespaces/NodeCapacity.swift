@@ -78,7 +78,7 @@ extension Keyspace {
 
     /// Considers only the node that has just reported, because the others may be down.
     fileprivate mutating func addMissingReplicas(on node: NodeID) {
-        let all: [Namespace] = namespaces()
+        let all: [Namespace] = groups()
         let incomplete: [Namespace] = all.filter { $0.isReady && $0.desiredReplicas.count < $0.replicaCount }
         guard !incomplete.isEmpty else { return }
         var placer: ReplicaPlacer = ReplicaPlacer(self, namespaces: all)

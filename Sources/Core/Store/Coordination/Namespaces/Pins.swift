@@ -7,10 +7,10 @@ extension Keyspace {
     /// one of them in each namespace.
     func pinRejection(ofLeaving nodes: Set<NodeID>, hasSuccessor: Bool = false) -> NamespaceRejection? {
         guard rules.keepsPins else { return nil }
-        for namespace in namespaces() where namespace.isPinned {
+        for namespace in groups() where namespace.isPinned {
             let lost: [ReplicaAssignment] = namespace.desiredReplicas.filter { nodes.contains($0.node) }
             if let first = lost.dropFirst(hasSuccessor ? 1 : 0).first {
-                return .pinned(namespace.name, node: first.nodeName)
+                return .pinned(firstShardName(in: namespace), node: first.nodeName)
             }
         }
         return nil
@@ -19,7 +19,7 @@ extension Keyspace {
     /// Pins the namespaces of the removed members to the one that replaces them.
     mutating func passPins(to successor: ClusterMember) {
         guard rules.keepsPins else { return }
-        for var namespace in namespaces() where namespace.isPinned {
+        for var namespace in groups() where namespace.isPinned {
             let hosts: [NodeID] = namespace.desiredReplicas.map(\.node)
             guard hosts.contains(where: memberList.hasRemoved) else { continue }
             let members: [ClusterMember] = memberList.active.filter { hosts.contains($0.id) } + [successor]

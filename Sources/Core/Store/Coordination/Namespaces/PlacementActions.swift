@@ -72,7 +72,7 @@ package struct DrainNode: NamespaceAction, AuthorizedAction {
             throw .namespace(rejection)
         }
         if isDraining, let stranded = strandedNamespace(without: member.id, in: state) {
-            throw .namespace(.noReplacement(stranded.name, node: name))
+            throw .namespace(.noReplacement(stranded.clientName, node: name))
         }
         state.setPlacement(placement, of: member.id)
         if !isDraining { state.repairNamespaces() }
@@ -81,7 +81,7 @@ package struct DrainNode: NamespaceAction, AuthorizedAction {
 
     /// Returns a namespace whose replica on `node` would have nowhere to go.
     private func strandedNamespace(without node: NodeID, in state: Keyspace) -> Namespace? {
-        let namespaces = state.namespaces()
+        let namespaces = state.groups()
         var placer = ReplicaPlacer(state, namespaces: namespaces)
         placer.exclude(node)
         return namespaces.first { namespace in

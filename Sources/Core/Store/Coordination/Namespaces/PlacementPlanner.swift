@@ -2,8 +2,9 @@ package import Primitives
 
 /// Decides which replicas to move next. It runs on the root group's leader, and does no I/O.
 ///
-/// The priorities are repair, drain, capacity, ports and leader zones, distinct zones, memory and replica
-/// counts. Moves in flight count as finished, and no rule undoes the move of another, so placement settles.
+/// The priorities are repair, drain, capacity, ports and leader zones, distinct zones, memory, the replica
+/// counts of each namespace, and the total ones. Moves in flight count as finished, and no rule undoes the
+/// move of an earlier one, so placement settles.
 package struct PlacementPlanner {
     /// The limits on moves in flight. A group has at most one.
     package static let maxMovesPerNode = 2, maxMoves = 8
@@ -16,6 +17,9 @@ package struct PlacementPlanner {
     private let silence: [NodeID: Instant.TimeAmount]
     private let warmingUp: Set<NodeID>, failing: Set<NodeID>
     private let suspendsRepairs: Bool
+    private let held: Set<GroupID>
+    /// Whether nodes are about to become available. They may complete a replica set for a further carrier.
+    private let awaitsNodes: Bool
     /// The groups that have a quorum, or whose creation can start over. Others can't change their replicas.
     private var groups: [Namespace] = []
     private var placer: ReplicaPlacer
@@ -24,16 +28,21 @@ package struct PlacementPlanner {
     private var planned: [MoveReplica] = []
 
     /// - Parameters:
+    ///   - namespaces: one entry for each group.
     ///   - silence: for how long each unreachable node has been unreachable.
     ///   - warmingUp: the nodes that have only just joined or returned, and may not have reported their zone.
     ///   - failing: the reachable nodes on which new replicas do not start or catch up.
+    ///   - held: the groups that are only repaired, because the ``ShardPlanner`` is moving their shards.
     package init(
         _ state: Keyspace, namespaces: [Namespace], silence: [NodeID: Instant.TimeAmount],
-        warmingUp: Set<NodeID> = [], failing: Set<NodeID> = []
+        warmingUp: Set<NodeID> = [], failing: Set<NodeID> = [], held: Set<GroupID> = []
     ) {
         (settings, self.silence, self.warmingUp) = (state.placementSettings, silence, warmingUp)
         self.failing = failing
+        self.held = held
+        awaitsNodes = warmingUp.contains { silence[$0] == nil }
         placer = ReplicaPlacer(state, namespaces: namespaces, unreachable: silence.keys)
+        placer.resetSiblings(to: namespaces.lazy.filter { !held.contains($0.group) })
         suspendsRepairs = Self.suspendsRepairs(
             unreachable: Set(silence.keys), of: placer.candidates.count, hosting: namespaces)
         groups = namespaces.filter { !$0.isReady && !$0.isPinned }
@@ -68,7 +77,8 @@ package struct PlacementPlanner {
         raiseAffinity()
         spreadOverZones()
         relieveMemory()
-        balance()
+        balanceNamespaces()
+        balanceTotals()
         return planned
     }
 
@@ -89,7 +99,7 @@ package struct PlacementPlanner {
     }
 
     private mutating func drain() {
-        for index in groups.indices where groups[index].isSettled {
+        for index in groups.indices where groups[index].isSettled && !held.contains(groups[index].group) {
             guard let replica = groups[index].replicas.first(where: { placer[$0.node]?.isDraining == true })
             else { continue }
             replace(replica.node, in: index, because: .drain)
@@ -166,7 +176,38 @@ package struct PlacementPlanner {
         }
     }
 
-    private mutating func balance() {
+    /// One namespace may have all the load, so equal totals are not enough.
+    private mutating func balanceNamespaces() {
+        let families: [String?: [Int]] = Dictionary(grouping: groups.indices) { groups[$0].family }
+        for members in families.filter({ $0.key != nil }).values.sorted(by: { $0[0] < $1[0] }) {
+            guard moveCount < Self.maxMoves else { return }
+            var counts: [NodeID: Int] = placer.siblings(of: groups[members[0]])
+            let most: Int = counts.values.max() ?? 0
+            let targets: [NodeID] = placer.candidates.filter {
+                most - counts[$0.id, default: 0] > 1 && isAvailable($0) && $0.hasSpareRoom(forReplica: 0)
+            }.map(\.id)
+            for index in members where !targets.isEmpty && isMovable(groups[index]) {
+                let sources: [Candidate] = hosts(of: groups[index]).sorted {
+                    (counts[$0.id] ?? 0, $0.load) > (counts[$1.id] ?? 0, $1.load)
+                }
+                for source in sources {
+                    let count: Int = counts[source.id] ?? 0
+                    let lighter: [Candidate] = targets.filter {
+                        count - counts[$0, default: 0] > Self.tolerance(for: count)
+                    }.compactMap { placer[$0] }
+                    guard !lighter.isEmpty, improve(source, in: index, because: .balance, among: lighter)
+                    else { continue }
+                    counts = placer.siblings(of: groups[index])
+                    break
+                }
+            }
+        }
+    }
+
+    /// Differences of one replica, or of up to a tenth, are not worth a move.
+    private static func tolerance(for count: Int) -> Int { max(1, count / 10) }
+
+    private mutating func balanceTotals() {
         var hosted: [NodeID: [Int]] = [:]
         for index in groups.indices {
             for replica in groups[index].replicas { hosted[replica.node, default: []].append(index) }
@@ -175,8 +216,7 @@ package struct PlacementPlanner {
             for index in hosted[node.id] ?? [] where isMovable(groups[index]) {
                 guard moveCount < Self.maxMoves else { return }
                 guard let source = placer[node.id], !isBusy(source.id) else { break }
-                // Differences of one replica, or of up to a tenth, are not worth a move.
-                var tolerance = max(1, source.load / 10)
+                var tolerance = Self.tolerance(for: source.load)
                 if isPlanted(.balancesForever) { tolerance = 0 }
                 let lighter = placer.candidates.filter {
                     source.load - $0.load > tolerance && isAvailable($0) && !isBusy($0.id)
@@ -203,10 +243,13 @@ package struct PlacementPlanner {
         func isEligible(_ node: Candidate) -> Bool {
             isAvailable(node) && namespace.replica(on: node.id) == nil && placer.fits(namespace, on: node)
         }
-        // Wait for a busy node, if the others would have fewer ports or share more zones.
-        guard let best = placer.best(for: namespace, beside: others, where: isEligible),
+        let siblings: [NodeID: Int] = placer.siblings(of: namespace)
+        // Wait for a busy node, if the others would have fewer ports, share more zones, or join two sets.
+        guard let best = placer.best(for: namespace, beside: others, siblings: siblings, where: isEligible),
             let target = placer.best(
-                for: namespace, beside: others, where: { isEligible($0) && !isBusy($0.id) }),
+                for: namespace, beside: others, siblings: siblings,
+                where: { isEligible($0) && !isBusy($0.id) }),
+            !namespace.isCarrier || siblings[target.id] ?? 0 <= siblings[best.id] ?? 0,
             target.affinity(for: namespace, beside: others)
                 == best.affinity(for: namespace, beside: others),
             ReplicaPlacer.overlap(of: target, with: others) == ReplicaPlacer.overlap(of: best, with: others)
@@ -229,10 +272,14 @@ package struct PlacementPlanner {
         if isPlanted(.balanceIgnoresZones), reason == .balance { limit = .max }
         let minScore = source.affinity(for: namespace, beside: others) + (reason == .port ? 1 : 0)
         let neededPorts = source.uniquePorts(for: namespace, beside: others)
-        var best: (rank: (Int, Int), node: NodeID)?
+        let siblings: [NodeID: Int] = placer.siblings(of: namespace)
+        // Balance never makes a namespace less even, and a carrier frees memory by giving up shards instead.
+        let keepsSpread: Bool = reason == .balance || reason == .memory && namespace.isCarrier
+        let siblingLimit: Int = keepsSpread ? siblings[source.id] ?? .max : .max
+        var best: (rank: (Int, Int, Int), node: NodeID)?
         for node in targets where isAvailable(node) && !node.isFull && !isBusy(node.id) {
-            let rank = (ReplicaPlacer.overlap(of: node, with: others), node.load)
-            guard rank.0 <= limit, best.map({ rank < $0.rank }) ?? true,
+            let rank = (ReplicaPlacer.overlap(of: node, with: others), siblings[node.id] ?? 0, node.load)
+            guard rank.0 <= limit, rank.1 < siblingLimit, best.map({ rank < $0.rank }) ?? true,
                 namespace.replica(on: node.id) == nil,
                 node.affinity(for: namespace, beside: others) >= minScore,
                 node.uniquePorts(for: namespace, beside: others).isSuperset(of: neededPorts),
@@ -254,8 +301,8 @@ package struct PlacementPlanner {
             })
         // The group is now unsettled, so no later rule moves it too.
         groups[index].version += 1
-        placer.adjustLoad(of: source, by: -1, for: namespace.group)
-        placer.adjustLoad(of: target, by: 1, for: namespace.group)
+        placer.adjustLoad(of: source, by: -1, for: namespace)
+        placer.adjustLoad(of: target, by: 1, for: namespace)
         recordMove(between: [source, target])
     }
 
@@ -294,5 +341,6 @@ package struct PlacementPlanner {
     /// Whether a group may be moved for ports, zones, memory or balance.
     private func isMovable(_ namespace: Namespace) -> Bool {
         namespace.isSettled && !namespace.isPinned && namespace.replicas.allSatisfy(isReachable)
+            && !held.contains(namespace.group) && !(awaitsNodes && namespace.isCarrier)
     }
 }

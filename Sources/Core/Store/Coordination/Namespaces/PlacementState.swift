@@ -2,7 +2,7 @@
 
 package import Primitives
 
-/// Why a replica is being moved.
+/// Why a replica or a shard is being moved.
 package enum MoveReason: UInt8, StringEnumValue {
     /// An operator changed the namespace or the cluster's members.
     case request = 1
@@ -19,6 +19,10 @@ package enum MoveReason: UInt8, StringEnumValue {
     case port
     /// The replica's node is out of disk space or file descriptors.
     case capacity
+    /// The shard's namespace has more groups than replica sets.
+    case pack
+    /// The shard is hot, and shares its group with other hot ones.
+    case load
 }
 
 /// The operator's settings for automatic placement.

@@ -1,7 +1,7 @@
 package import Primitives
 
 extension Limits {
-    /// The maximum number of Raft groups besides the root group. A namespace has one for each shard.
+    /// The maximum number of namespaces and shards, and also that of the groups that carry shards.
     package static let groups = 10_000
     /// The maximum number of namespace replicas on one node. Each has threads and file descriptors.
     package static let replicasPerNode = 256
@@ -58,8 +58,12 @@ struct ReplicaPlacer {
 
         /// Returns the resource that the node lacks for a further replica of this size.
         func shortage(forReplica bytes: Int) -> NodeResource? {
+            capacity.map { load >= $0.maxReplicas } == true ? .descriptors : shortage(forData: bytes)
+        }
+
+        /// The same for further data in a replica that the node already has.
+        func shortage(forData bytes: Int) -> NodeResource? {
             guard let capacity else { return exceeds(percent: fullMemoryMark, adding: bytes) ? .memory : nil }
-            if load >= capacity.maxReplicas { return .descriptors }
             if memoryUsed + capacity.replicaMemory + bytes > capacity.maxMemory { return .memory }
             return capacity.diskCost(ofReplica: bytes) > diskLeft ? .disk : nil
         }
@@ -93,6 +97,8 @@ struct ReplicaPlacer {
     private var sizes: [GroupID: Int] = [:]
     /// Old entries place replicas whether or not they fit.
     private var checksCapacity: Bool = false
+    /// The replicas on each node, by ``Namespace/family``. Nil for old entries, which ignore them.
+    private var families: [String: [NodeID: Int]]?
     /// The voters that have deferred seeds to pass on, and the size of all of those.
     private var seedHolders: Set<NodeID> = []
     private var deferredBytes: Int = 0
@@ -115,6 +121,7 @@ struct ReplicaPlacer {
     init(_ state: Keyspace, namespaces: some Sequence<Namespace>, unreachable: some Sequence<NodeID> = []) {
         self.init(members: state.memberList.active) { state.placement(of: $0.id).report.zone }
         checksCapacity = state.rules.checksNodeCapacity
+        if state.rules.spreadsShards { families = [:] }
         for index in candidates.indices {
             let placement = state.placement(of: candidates[index].id)
             candidates[index].isDraining = placement.isDraining
@@ -145,6 +152,7 @@ struct ReplicaPlacer {
             for replica in namespace.replicas where !replica.isLeaving {
                 adjustLoad(of: replica.node, by: 1, for: namespace.group)
             }
+            if families != nil { countSiblings(of: namespace) }
         }
     }
 
@@ -178,7 +186,8 @@ struct ReplicaPlacer {
         guard !mayAssign(namespace, to: node) else { return }
         throw .namespace(
             .noCapacity(
-                namespace.name, node: node.member.name, node.shortage(forReplica: size(of: namespace.group))))
+                namespace.clientName, node: node.member.name,
+                node.shortage(forReplica: size(of: namespace.group))))
     }
 
     /// Treats a node as draining.
@@ -191,6 +200,30 @@ struct ReplicaPlacer {
         candidates[index].load += change
         let bytes: Int = size(of: group)
         candidates[index].charge(replicas: change, ofSize: bytes)
+    }
+
+    /// Also counts the replica among those of its namespace.
+    mutating func adjustLoad(of node: NodeID, by change: Int, for namespace: Namespace) {
+        adjustLoad(of: node, by: change, for: namespace.group)
+        if let family = namespace.family { families?[family, default: [:]][node, default: 0] += change }
+    }
+
+    /// Returns how many replicas of a group's family each node has, including the group's own.
+    func siblings(of namespace: Namespace) -> [NodeID: Int] {
+        namespace.family.flatMap { families?[$0] } ?? [:]
+    }
+
+    /// Counts only these groups in their families, at any format level.
+    mutating func resetSiblings(to groups: some Sequence<Namespace>) {
+        families = [:]
+        for group in groups { countSiblings(of: group) }
+    }
+
+    private mutating func countSiblings(of namespace: Namespace) {
+        guard let family = namespace.family else { return }
+        for replica in namespace.replicas where !replica.isLeaving {
+            families?[family, default: [:]][replica.node, default: 0] += 1
+        }
     }
 
     /// Returns the number of failure domains that a node shares with the others.
@@ -206,10 +239,11 @@ struct ReplicaPlacer {
 
     /// Returns the best of the nodes that `isEligible` accepts for a further replica beside `others`.
     func best(
-        for namespace: Namespace?, beside others: [Candidate], where isEligible: (Candidate) -> Bool
+        for namespace: Namespace?, beside others: [Candidate], siblings: [NodeID: Int] = [:],
+        where isEligible: (Candidate) -> Bool
     ) -> Candidate? {
         let size: Int = namespace.map { self.size(of: $0.group) } ?? 0
-        var best: (rank: (Int, Int, Int, Int, Int), node: Candidate)?
+        var best: (rank: (Int, Int, Int, Int, Int, Int), node: Candidate)?
         for node in candidates where !node.isDraining && !node.isFull && isEligible(node) {
             guard !others.contains(where: { $0.id == node.id }) else { continue }
             let ports: Int = namespace.map { node.affinity(for: $0, beside: others) } ?? 0
@@ -217,7 +251,7 @@ struct ReplicaPlacer {
                 node.isReachable ? 0 : 1,
                 node.exceeds(percent: Self.fullMemoryMark, adding: size) ? 0 : -ports,
                 Self.overlap(of: node, with: others),
-                node.hasSpareRoom(forReplica: size) ? 0 : 1, node.load
+                node.hasSpareRoom(forReplica: size) ? 0 : 1, siblings[node.id] ?? 0, node.load
             )
             if best.map({ rank < $0.rank }) ?? true { best = (rank, node) }
         }
@@ -234,26 +268,35 @@ struct ReplicaPlacer {
         var hosts = namespace.desiredReplicas.compactMap { self[$0.node] }
         if replacingDraining { hosts.removeAll(where: \.isDraining) }
         while hosts.count > namespace.replicaCount {
-            func rank(_ node: Candidate) -> (Int, Int, Int, Int, NodeID) {
+            let counts: [NodeID: Int] = siblings(of: namespace)
+            func rank(_ node: Candidate) -> (Int, Int, Int, Int, Int, NodeID) {
                 let isUnwanted = !node.isReachable || node.isDraining
                 return (
                     isUnwanted ? 1 : 0, -node.affinity(for: namespace, beside: hosts),
-                    Self.overlap(of: node, with: hosts), node.load, node.id
+                    Self.overlap(of: node, with: hosts), counts[node.id] ?? 0, node.load, node.id
                 )
             }
             guard let worst = hosts.max(by: { rank($0) < rank($1) }) else { break }
             hosts.removeAll { $0.id == worst.id }
-            adjustLoad(of: worst.id, by: -1, for: namespace.group)
+            adjustLoad(of: worst.id, by: -1, for: namespace)
         }
         while hosts.count < namespace.replicaCount,
             let node = best(
-                for: namespace, beside: hosts,
+                for: namespace, beside: hosts, siblings: siblings(of: namespace),
                 where: { (addsUnreachable || $0.isReachable) && mayAssign(namespace, to: $0) })
         {
             hosts.append(node)
-            adjustLoad(of: node.id, by: 1, for: namespace.group)
+            adjustLoad(of: node.id, by: 1, for: namespace)
         }
         return hosts.map(\.member).sorted { $0.id < $1.id }
+    }
+}
+
+extension Namespace {
+    /// Names the groups that should be on different nodes, as far as possible; nil if there are no others.
+    var family: String? {
+        guard isCarrier else { return sharding.count > 1 ? baseName : nil }
+        return isPinned ? nil : "\(baseName)@\(replicaCount)"
     }
 }
 
@@ -270,7 +313,7 @@ extension Keyspace {
             replicas.count { staying.contains($0.node) && !unreachable.contains($0.node) } * 2
                 > replicas.count
         }
-        for namespace in namespaces() where namespace.isReady {
+        for namespace in groups() where namespace.isReady {
             let lost = namespace.replicas.filter { removed.contains($0.node) }
             // A replica of an abandoned move may have become a voter without confirmation.
             let isUncertain = lost.contains { $0.isLeaving && !$0.isVoter }
@@ -280,7 +323,7 @@ extension Keyspace {
                 staying.contains($0.node) && unreachable.contains($0.node)
             }
             return .needsNodes(
-                namespace.name, nodes: lost.map(\.nodeName), unreachable: down.map(\.nodeName),
+                firstShardName(in: namespace), nodes: lost.map(\.nodeName), unreachable: down.map(\.nodeName),
                 isMoving: namespace.isMoving)
         }
         return pinRejection(ofLeaving: removed, hasSuccessor: hasSuccessor)
@@ -288,13 +331,13 @@ extension Keyspace {
 
     /// A bootstrap needs all initial replicas, so it starts over. No client has used the group yet.
     mutating func restartCreation(of namespace: inout Namespace, on nodes: [ClusterMember]) {
-        namespace.group = nextGroupID()
+        if namespace.isCarrier { renumber(&namespace) } else { namespace.group = nextGroupID() }
         namespace.reset(to: nodes)
     }
 
     /// Replaces the replicas on removed nodes, and adds those for which the cluster had too few nodes.
     mutating func repairNamespaces(unreachable: [NodeID] = []) {
-        let all = namespaces()
+        let all = groups()
         guard !all.isEmpty else { return }
         var placer = ReplicaPlacer(self, namespaces: all, unreachable: unreachable)
         for old in all {

@@ -11,11 +11,13 @@ package struct Residence: FieldCodable, Equatable {
     /// The carrier that the shard is moving to, and why.
     package var destination: GroupID?
     package var reason: MoveReason = .request
+    /// The carrier that has the replicas which an operator has requested, until the shard has arrived there.
+    package var target: GroupID?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&shard, &epoch, &lastEpoch)
-        try f.hidden(&destination, &reason)
+        try f.hidden(&destination, &reason, &target)
     }
 }
 
@@ -26,6 +28,16 @@ extension Namespace {
     package var isCarried: Bool { residence.shard != .zero }
     /// Whether the entry is a group that carries shards.
     package var isCarrier: Bool { Self.carrierID(in: name) != nil }
+
+    /// The group in which the shard will be once its moves have finished.
+    var finalGroup: GroupID { residence.target ?? residence.destination ?? group }
+    /// The name in messages to clients, which can't address a carrier.
+    var clientName: String { isCarrier ? baseName : name }
+
+    /// Whether a shard is in a group, or is to move there.
+    func needs(_ carrier: GroupID) -> Bool {
+        group == carrier || residence.destination == carrier || residence.target == carrier
+    }
 
     package static func carrierName(_ group: GroupID, of namespace: String) -> String {
         "\(namespace)@\(group)"

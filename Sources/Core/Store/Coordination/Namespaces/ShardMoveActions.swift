@@ -28,7 +28,9 @@ package struct MoveShard: NamespaceAction, Equatable {
         }
         guard entry.residence.lastEpoch == lastEpoch, entry.residence.destination == nil, entry.servesClients,
             let carrier = state.carrier(destination), carrier.baseName == entry.baseName,
-            carrier.servesClients, carrier.group != entry.group
+            carrier.servesClients, carrier.group != entry.group,
+            carrier.pinnedNodes == state.requested(entry).pinnedNodes,
+            !state.hasActiveRestore(of: entry.baseName)
         else { return NamespaceChange() }
         entry.residence.lastEpoch += 1
         entry.residence.destination = destination
@@ -73,6 +75,7 @@ package struct EndShardMove: NamespaceAction, Equatable {
             entry = entry.arrived(in: carrier)
         }
         entry.residence.destination = nil
+        if entry.residence.target == entry.group { entry.residence.target = nil }
         state.set(entry)
         return NamespaceChange()
     }
