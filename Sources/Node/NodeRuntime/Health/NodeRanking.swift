@@ -48,7 +48,7 @@ final class NodeRanking: EnvironmentAccess {
         slowNodes = health.slowNodes
         outliers = slowNodes.outliers(
             groups: [root.core.raft.configuration.voters]
-                + host.catalogue.values.map { $0.voters.map(\.node) },
+                + host.groups.values.map { $0.voters.map(\.node) },
             memberCount: memberList.members.count)
         avoided = outliers.union(health.stalledNodes)
         // A firewall may block all datagrams.

@@ -48,7 +48,7 @@ final class LeaderBalancer: EnvironmentAccess {
 
     private var currentZones: [GroupID: String] {
         Dictionary(
-            uniqueKeysWithValues: host.catalogue.values.lazy.filter { !$0.leaderZone.isEmpty }.map {
+            uniqueKeysWithValues: host.groups.values.lazy.filter { !$0.leaderZone.isEmpty }.map {
                 ($0.group, $0.leaderZone)
             })
     }

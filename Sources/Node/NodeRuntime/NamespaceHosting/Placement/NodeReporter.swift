@@ -73,7 +73,7 @@ final class NodeReporter: EnvironmentAccess {
     /// A restore or a recovery leaves out the nodes that it can't reach.
     private var incompleteGroups: Set<GroupID> {
         Set(
-            host.catalogue.values.lazy.filter { [localID = memberList.localID] in
+            host.groups.values.lazy.filter { [localID = memberList.localID] in
                 $0.isSettled && $0.replicas.count < $0.replicaCount && $0.replica(on: localID) == nil
             }.map(\.group))
     }

@@ -5,7 +5,8 @@ import ReplicaRuntime
 import Replication
 import Store
 
-/// On the root group's leader, proposes the moves of the ``PlacementPlanner``, and removes dead hosts.
+/// On the root group's leader, proposes the moves of the ``PlacementPlanner`` and the ``ShardPlanner``, and
+/// removes dead hosts.
 final class PlacementController: EnvironmentAccess {
     private static let interval = Instant.TimeAmount.seconds(1)
     /// The delay after a change of the catalogue, so that the next move follows a finished one quickly.
@@ -25,6 +26,7 @@ final class PlacementController: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private let ranking: NodeRanking
+    private let shardMover: ShardMover
     /// When each member has made no progress, as far as this leader has observed.
     private var outages: OutageHistory = OutageHistory()
     /// From when each member may get replicas.
@@ -37,7 +39,8 @@ final class PlacementController: EnvironmentAccess {
     /// The next plan waits for the moves of the last one, which it must count.
     private var proposed: [MoveReplica] = [], proposedAt = Instant.zero
 
-    init(root: RootReplica, host: NamespaceHost, ranking: NodeRanking) {
+    init(root: RootReplica, host: NamespaceHost, ranking: NodeRanking, loads: ShardLoadSurvey) {
+        shardMover = ShardMover(root: root, host: host, survey: loads)
         self.ranking = ranking
         (environment, self.root, self.host) = (root.environment, root, host)
     }
@@ -56,23 +59,32 @@ final class PlacementController: EnvironmentAccess {
             outages = OutageHistory()
             eligibleAt = [:]
             joiningSince = [:]
-            return
+            return shardMover.stop()
         }
         let (silence, warmingUp) = observe()
         if !silence.isEmpty { removeDeadHosts() }
         guard !host.catalogue.isEmpty else { return }
         excludeFailingNodes(except: silence)
-        let isPending = proposed.contains { host.catalogue[$0.name]?.version == $0.version }
+        if shardMover.observe(except: silence.keys) { settledIndex = nil }
+        let isPending =
+            proposed.contains { host.groups[$0.group]?.version == $0.version } || shardMover.isPending
         let index = root.core.keyspace.appliedIndex
         guard !isPending || now - proposedAt > Self.warmUp,
             !silence.isEmpty || !excludedUntil.isEmpty || index != settledIndex
         else { return }
+        let groups: [Namespace] = host.groups.values.sorted { $0.group < $1.group }
+        var observed: ShardObservations = ShardObservations()
+        observed.silence = silence
+        observed.warmingUp = warmingUp
+        observed.failing = Set(excludedUntil.keys)
+        let shardPlan: ShardPlan = shardMover.propose(among: groups, observed)
         var planner = PlacementPlanner(
-            root.core.keyspace, namespaces: host.catalogue.values.sorted { $0.group < $1.group },
-            silence: silence, warmingUp: warmingUp, failing: Set(excludedUntil.keys))
+            root.core.keyspace, namespaces: groups, silence: silence, warmingUp: warmingUp,
+            failing: observed.failing, held: shardPlan.heldGroups)
         (proposed, proposedAt) = (planner.plan(), now)
+        let isIdle: Bool = proposed.isEmpty && shardPlan.isEmpty
         settledIndex =
-            proposed.isEmpty && silence.isEmpty && warmingUp.isEmpty && excludedUntil.isEmpty ? index : nil
+            isIdle && silence.isEmpty && warmingUp.isEmpty && excludedUntil.isEmpty ? index : nil
         for move in proposed {
             root.submit(move)
             report(
@@ -88,7 +100,7 @@ final class PlacementController: EnvironmentAccess {
         (joiningSince, excludedUntil) = (
             [:], excludedUntil.filter { now < $0.value && silence[$0.key] == nil }
         )
-        for namespace in host.catalogue.values where namespace.isMoving {
+        for namespace in host.groups.values where namespace.isMoving {
             for replica in namespace.desiredReplicas where !replica.isVoter && silence[replica.node] == nil {
                 let joiner = Joiner(group: namespace.group, replica: replica.id)
                 let since = previous[joiner] ?? now
@@ -139,7 +151,7 @@ final class PlacementController: EnvironmentAccess {
             return !root.core.raft.configuration.isVoter($0)
                 && (hasStarted || nodes(deadFor: Self.joinTimeout).contains($0))
         }
-        let hosts: [NodeID] = root.core.keyspace.emptyHosts(among: dead, catalogue: host.catalogue.values)
+        let hosts: [NodeID] = root.core.keyspace.emptyHosts(among: dead, catalogue: host.groups.values)
         guard !hosts.isEmpty else { return }
         root.submit(ExpireHosts { $0.nodes = hosts })
         report(.notice("removing dead hosts: \(hosts.map(name(of:)).joined(separator: ", "))"))
