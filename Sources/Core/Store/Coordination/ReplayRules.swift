@@ -100,6 +100,8 @@ package struct ReplayRules: Sendable {
     var dividesQuotas: Bool { level >= 6 }
     /// A pin passes only to a node's replacement. A restore onto other nodes ends it.
     var keepsPins: Bool { level >= 6 }
+    /// A new replica prefers the nodes with the fewest others of its namespace.
+    var spreadsShards: Bool { level >= 6 }
 }
 
 extension Coordination {

@@ -22,6 +22,7 @@ final class NamespaceComponents {
     private let hostFailures: HostFailureMonitor
     private let evictor: LeaderEvictor
     private let balancer: LeaderBalancer
+    private let loads: ShardLoadSurvey
     private let controller: PlacementController
     private let reporter: NodeReporter
     private let sizeLimits: SizeLimitController
@@ -60,7 +61,10 @@ final class NamespaceComponents {
         peerRouter = PeerRequestRouter(
             root: root, responder: base.responder, transport: http, gate: base.gate, host: host,
             clients: router)
-        controller = PlacementController(root: root, host: host, ranking: ranking)
+        loads = ShardLoadSurvey(
+            root: root, host: host, peerChannel: base.peerChannel, responder: base.responder,
+            validator: replica.network.validator)
+        controller = PlacementController(root: root, host: host, ranking: ranking, loads: loads)
         reporter = NodeReporter(root: root, resources: replica.operations.resources, host: host)
         ports = PortHost(root: root, scheduler: calls, host: host)
         sizeLimits = SizeLimitController(root: root, host: host)
@@ -85,7 +89,8 @@ final class NamespaceComponents {
 
     private func connect(to components: NodeComponents, survey: ReplicaSurvey) {
         let replica: ReplicaComponents = components.replica
-        components.peerRouter.next = courier
+        components.peerRouter.next = loads
+        loads.next = courier
         courier.next = survey
         host.gateway.courier = courier
         components.queries.checkStop = { [unowned stopChecks] in stopChecks.serve($0, $1, on: $2) }
