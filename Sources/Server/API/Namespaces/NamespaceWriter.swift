@@ -130,5 +130,7 @@ extension Namespace {
     /// Also true in a move's last step, when only the Raft configuration still lists the old replicas.
     package var hasUnfinishedMove: Bool { isMoving || isReady && !isSettled }
     /// Whether the shard's replicas are moving, or the shard is moving to another group.
-    package var isRelocating: Bool { hasUnfinishedMove || residence.destination != nil }
+    package var isRelocating: Bool {
+        hasUnfinishedMove || residence.destination != nil || residence.target != nil
+    }
 }
