@@ -58,7 +58,7 @@ public struct RecoveredDirectory: Sendable {
                 last: LogPosition(index: state.appliedIndex, term: state.appliedTerm),
                 revision: state.revision)
             evidence.hasOwnStore = state.shards.ownPhase.isOwned
-            evidence.shards = state.shards.all.map(\.record).filter(\.isComplete)
+            evidence.shards = state.shards.all.map(\.record).filter(\.hasEntries)
             if !replica.configuration.voters.isEmpty {
                 evidence.configuration = replica.configuration
             } else if state.memberList.version == 1 {

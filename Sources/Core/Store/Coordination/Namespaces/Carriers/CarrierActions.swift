@@ -89,7 +89,6 @@ extension Keyspace {
         coordination.count(RowKey(.carrier)) + count <= Limits.groups
     }
 
-    /// A restore job names the groups that it replaces, so they must keep their shards until it ends.
     /// Whether a restore or a division needs a namespace's shards to stay in their groups.
     package func holdsShardsInPlace(of name: String) -> Bool {
         restoreJob(of: name)?.isActive == true || isDividing(name)
