@@ -16,6 +16,8 @@ final class NamespaceHost: EnvironmentAccess {
     struct Failures {
         var reasons: [ReplicaDirectory: String] = [:]
         fileprivate var retryTimes: [ReplicaDirectory: Instant] = [:]
+        /// The replicas that have closed, or are closing, only to load the leader's snapshot.
+        fileprivate var reloading: Set<ReplicaDirectory> = []
     }
 
     /// Free memory is returned to the system after a replica has closed, or a new one has become quiescent.
@@ -48,8 +50,6 @@ final class NamespaceHost: EnvironmentAccess {
     private var shares: BudgetShares = BudgetShares()
     /// The replicas that are being rebuilt, and whose damaged files are still kept.
     private var rebuilding: Set<ReplicaDirectory> = []
-    /// The replicas that have closed, or are closing, only to load the leader's snapshot.
-    private var reloading: Set<ReplicaDirectory> = []
     private var nextPressureTurn: Instant = .zero
     /// The namespaces by name, as of the root replica's last turn.
     private(set) var catalogue: [String: Namespace] = [:]
@@ -171,7 +171,7 @@ final class NamespaceHost: EnvironmentAccess {
 
     func recordFailure(_ reason: String, of directory: ReplicaDirectory) {
         if reason != NodeEnvironment.reloadReason { return failures.reasons[directory] = reason }
-        reloading.insert(directory)
+        failures.reloading.insert(directory)
     }
 
     var isDrained: Bool { loops.all.allSatisfy(\.status.isDrained) }
@@ -191,7 +191,9 @@ final class NamespaceHost: EnvironmentAccess {
         if let source = closed.backupSource { finalBackups.replicaClosed(in: directory, source) }
         // A restore of the namespace needs the catalogue up to the same time.
         root.replica.backups.flush()
-        guard closed.hasFailed, !environment.isStopping, !reloading.contains(directory) else { return }
+        guard closed.hasFailed, !environment.isStopping, !failures.reloading.contains(directory) else {
+            return
+        }
         failures.retryTimes[directory] = now + (closed.isJoining ? Self.rejoinDelay : Self.reopenDelay)
         // An incomplete copy only takes space from the other replicas.
         guard closed.isJoining else { return }
@@ -282,7 +284,7 @@ final class NamespaceHost: EnvironmentAccess {
             }
         }
         failures.reasons = failures.reasons.filter { assigned[$0.key] != nil }
-        reloading = reloading.filter { self.assigned[$0] != nil }
+        failures.reloading = failures.reloading.filter { self.assigned[$0] != nil }
         failures.retryTimes = failures.retryTimes.filter { now < $0.value }
         if !isTrusted { backUpUnusedDirectories() }
         for (directory, namespace) in assigned where namespace.awaitsHosts && !isInUse(directory) {
@@ -400,7 +402,7 @@ final class NamespaceHost: EnvironmentAccess {
             guard loader.hasRoom || isPreparing else { return }
             // The memory of a replica's old state must be free before it loads the new one.
             guard failures.retryTimes[directory] == nil, !isInUse(directory),
-                !trim.isDue || !reloading.contains(directory)
+                !trim.isDue || !failures.reloading.contains(directory)
             else { continue }
             // A sole replica has no peer that could reveal that the node's data is an old copy. The root
             // replica abstains until its own peers have ruled that out. It would also run its checks and
@@ -436,7 +438,7 @@ final class NamespaceHost: EnvironmentAccess {
 
     private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
         invariant(!isInUse(directory), "two replicas would write to one directory")
-        reloading.remove(directory)
+        failures.reloading.remove(directory)
         if let obstacle = capacity.obstacle(toOpeningBeside: replicaCount) {
             fail(directory, namespace, obstacle)
         } else if isPreparing, !namespace.isSeeded(on: directory.replica) {

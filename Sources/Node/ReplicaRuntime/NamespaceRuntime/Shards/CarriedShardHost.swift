@@ -149,7 +149,9 @@ final class CarriedShardHost: EnvironmentAccess {
             onInput()
             wake(turn)
         }
-        components.handlers.reads.siblings = SiblingReader(for: components.base) { [weak self] id in
+        components.handlers.reads.siblings = SiblingReader(
+            core: components.base.core, responder: components.base.responder
+        ) { [weak self] id in
             guard let self, let sibling = serving[id], sibling.shard.core.acceptsWrites else { return nil }
             sibling.touch(in: turnNumber)
             return sibling.shard.core

@@ -138,7 +138,8 @@ final class ShardSender: EnvironmentAccess {
 
     private func nextEntries() -> ChangeShard? {
         let sealed: CarriedShard? = sealed
-        if let sealed, sealed.keyspace.appliedIndex <= sentIndex || isPlanted(.activatesIncompleteShard) {
+        if isPlanted(.activatesIncompleteShard), sealed != nil { sentIndex = state.appliedIndex }
+        if let sealed, sealed.keyspace.appliedIndex <= sentIndex {
             var last: ChangeShard = change(.activate)
             last.position = sealed.keyspace.fingerprint
             last.endsOutage =

@@ -16,9 +16,9 @@ final class SiblingReader {
     private let sibling: (ShardID) -> ReplicaCore?
 
     /// `sibling` returns nil for a shard that the group does not serve.
-    init(for base: BaseComponents, sibling: @escaping (ShardID) -> ReplicaCore?) {
-        core = base.core
-        responder = base.responder
+    init(core: ReplicaCore, responder: Responder, sibling: @escaping (ShardID) -> ReplicaCore?) {
+        self.core = core
+        self.responder = responder
         self.sibling = sibling
     }
 
