@@ -38,7 +38,9 @@ package final class HostedShard: EnvironmentAccess {
         commands = CommandHandler(
             core: base.core, admission: base.admission, submitter: base.submitter, responder: base.responder,
             mirror: mirror, quorum: base.quorum, doctor: base.doctor)
-        base.responder.onMoved = { [unowned self] in outlet.returnRequest($0, $1, self.entry) }
+        if !entry.isCarrier {
+            base.responder.onMoved = { [unowned self] in outlet.returnRequest($0, $1, self.entry) }
+        }
         components.handlers.onReleaseMoved = { [shard = entry.shardID] in root.send(.release($0, in: shard)) }
     }
 
