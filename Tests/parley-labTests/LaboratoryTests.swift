@@ -10,6 +10,7 @@ import Testing
     @Test func `command-line option values match the simulator's names`() {
         let processProfiles = [
             "lifecycle", "placement", "planner", "node", "fleet", "identity", "damage", "proxy", "messages",
+            "shards",
         ]
         #expect(ProfileName.allCases.map(\.rawValue) == Profile.allCases.map(\.rawValue) + processProfiles)
         #expect(OrderName.allCases.map(\.rawValue) == ModelChecker.Order.allCases.map(\.rawValue))

@@ -121,7 +121,8 @@ package enum NamespaceSubcommands {
         @OptionGroup var settings: Settings
         @Option(
             help: ArgumentHelp(
-                "Divide it into this many shards, a multiple of its current number.", valueName: "number"))
+                "Divide it into a multiple of its shards. It needs the experimental shared groups.",
+                valueName: "number"))
         var shards: Int?
         @Option(
             help: ArgumentHelp(
