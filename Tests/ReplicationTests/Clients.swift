@@ -185,6 +185,7 @@ final class Clients {
             guard take(token, node) != nil else { return }
             end(token, .refused)
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen, .settled, .changed, .stepped,
+            .inShard,
             .replaced,
             .announced, .messageEnded, .deliver, .traced, .transferEnded, .transition:
             break

@@ -282,6 +282,7 @@ final class Cluster {
                 .fetched(reference, node.id, from: source, incarnation: node.incarnation),
                 at: now + generator.next(in: faults.delay) + generator.next(in: faults.delay))
         case .applied, .rejected, .settled, .changed, .stepped, .replaced, .readable, .readRejected,
+            .inShard,
             .announced, .messageEnded, .frozen,
             .deliver, .traced, .transferEnded, .transition:
             break

@@ -66,7 +66,7 @@ public struct Forward: Sendable, Equatable {
     }
 
     /// The requests that the commands belong to.
-    public var requests: [RequestID] { commands.compactMap(Command.requestID) }
+    public var requests: [RequestID] { commands.compactMap(Command.scopedID) }
 }
 
 /// The response to forwarded writes that were not proposed.

@@ -104,13 +104,13 @@ extension Replica {
 
     /// Removes the pending write that an entry has come from. Another replica may have submitted a copy.
     private mutating func takeWrite(of entry: Entry) -> (id: RequestID, token: UInt64)? {
-        guard !writes.isEmpty, let id = Command.requestID(of: entry.payload) else { return nil }
+        guard !writes.isEmpty, let id = Command.scopedID(of: entry.payload) else { return nil }
         if let stamp = Command.stamp(of: entry.payload),
             writes[id].flatMap({ Command.stamp(of: $0.payload) }) != stamp
         {
             return nil
         }
-        return writes.remove(id).map { (id, $0.token) }
+        return writes.remove(id).map { ($0.requestID, $0.token) }
     }
 
     /// Resends pending writes from earlier terms when the first entry of `term` is applied. This is safe:
@@ -231,7 +231,7 @@ extension Replica {
                 if mayResend {
                     writes.markUnsent(id, until: now + limits.leaderWait)
                 } else if let pending = writes.remove(id) {
-                    effects.append(.rejected(token: pending.token, id, .unknown))
+                    effects.append(.rejected(token: pending.token, pending.requestID, .unknown))
                 }
             }
         }

@@ -4,7 +4,9 @@ package import Store
 extension Replica {
     /// Returns the outcome of a relayed write's first copy, if it is recent and may be reported again.
     /// Mutating only because a nonmutating call would copy the replica.
-    package mutating func firstOutcome(of id: RequestID) -> Outcome? { recentOutcomes[id] }
+    package mutating func firstOutcome(of id: RequestID, in shard: ShardID? = nil) -> Outcome? {
+        recentOutcomes[id.scoped(to: shard)]
+    }
 
     /// Keeps the outcome of a stamped command for a further copy.
     mutating func recordRelayedWrite(_ payload: [UInt8], _ outcome: Outcome) {
@@ -13,8 +15,9 @@ extension Replica {
         }
         // The replica that submitted this copy releases a lock or a claim if its client has left, so no other
         // replica may report one as granted.
-        if outcome.isCoordination, holdsResource(id, in: Command.address(of: payload)) { return }
-        recentOutcomes.record(outcome, of: id)
+        let shard: ShardID? = Command.address(of: payload)
+        if outcome.isCoordination, holdsResource(id, in: shard) { return }
+        recentOutcomes.record(outcome, of: id.scoped(to: shard))
     }
 
     private mutating func holdsResource(_ id: RequestID, in shard: ShardID?) -> Bool {

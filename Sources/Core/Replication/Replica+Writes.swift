@@ -6,6 +6,7 @@ import Store
 struct PendingWrites: Sendable {
     struct Pending: Sendable {
         var token: UInt64
+        var requestID: RequestID
         var payload: [UInt8]
         var deadline: Instant
         var mayForward: Bool
@@ -31,7 +32,7 @@ struct PendingWrites: Sendable {
         var expiry: Instant { isInNoLog ? min(deadline, leaderDeadline) : deadline }
     }
 
-    /// The pending writes by request ID. Dictionary order is random, so sort the keys wherever the order
+    /// The pending writes by ``RequestID/scoped(to:)``, which also names them between the nodes. Dictionary order is random, so sort the keys wherever the order
     /// affects the output.
     private(set) var byRequest: [RequestID: Pending] = [:]
     private(set) var bytes = 0
@@ -144,7 +145,8 @@ extension Replica {
             effects.append(.rejected(token: write.token, write.requestID, reason))
         }
         // Another copy is pending here, so no rejection may claim that the write is not applied.
-        if write.stamp != nil, writes[write.requestID] != nil { return reject(.unknown) }
+        let key: RequestID = write.requestID.scoped(to: write.address)
+        if write.stamp != nil, writes[key] != nil { return reject(.unknown) }
         if raft.role != .leader && !write.mayForward { return reject(.notLeader) }
         if exceedsAllowance(for: write.operation, in: write.address) { return reject(.storageFull) }
         let isFull = writes.clientCount >= limits.pendingWrites || writes.bytes >= limits.pendingBytes
@@ -179,11 +181,11 @@ extension Replica {
         if case .coordinate(.agree(let level)) = operation { raisesLevel = level > keyspace.agreedLevel }
         writes.insert(
             PendingWrites.Pending(
-                token: write.token, payload: payload, deadline: write.deadline,
+                token: write.token, requestID: write.requestID, payload: payload, deadline: write.deadline,
                 mayForward: write.mayForward, trace: write.trace, isInternal: write.isInternal,
                 isLeaseTraffic: isLeaseTraffic, raisesLevel: raisesLevel,
                 leaderDeadline: now + limits.leaderWait),
-            as: write.requestID)
+            as: key)
     }
 
     /// Whether this node rejects writes because it is a leader that is low on disk space, with no successor
@@ -344,7 +346,7 @@ extension Replica {
         let reason: ForwardRejection.Reason = isLeader ? .storageFull : .notLeader
         var rejected: [RequestID] = []
         for var payload in forward.commands {
-            guard let id = Command.requestID(of: payload) else { continue }
+            guard let id = Command.scopedID(of: payload) else { continue }
             guard isLeader, !exceedsAllowance(forEncoded: payload) else {
                 rejected.append(id)
                 continue
@@ -355,8 +357,10 @@ extension Replica {
                 QueuedProposal(requestID: id, term: forward.term, origin: peer, payload: payload))
         }
         for traced in forward.traces where forward.commands.indices.contains(traced.index) {
-            guard let id = Command.requestID(of: forward.commands[traced.index]) else { continue }
-            effects.append(.traced(id, traced.trace, from: peer, rejected.contains(id) ? reason : nil))
+            let payload: [UInt8] = forward.commands[traced.index]
+            guard let id = Command.requestID(of: payload) else { continue }
+            let isRejected: Bool = rejected.contains(id.scoped(to: Command.address(of: payload)))
+            effects.append(.traced(id, traced.trace, from: peer, isRejected ? reason : nil))
         }
         if !rejected.isEmpty {
             let response = ForwardRejection(term: forward.term, reason: reason, requests: rejected)
@@ -419,6 +423,6 @@ extension Replica {
         _ id: RequestID, _ reason: WriteRejection, into effects: inout [ReplicaEffect]
     ) {
         guard let pending = writes.remove(id) else { return }
-        effects.append(.rejected(token: pending.token, id, reason))
+        effects.append(.rejected(token: pending.token, pending.requestID, reason))
     }
 }

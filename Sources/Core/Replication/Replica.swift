@@ -469,7 +469,7 @@ public struct Replica: Sendable {
             if isPlanted(.leavesClientsWaiting) { continue }
             var rejection: WriteRejection = expired.write.isInNoLog ? .noLeader : .unknown
             if isPlanted(.callsUnknownDefinite) { rejection = .noLeader }
-            effects.append(.rejected(token: expired.write.token, expired.id, rejection))
+            effects.append(.rejected(token: expired.write.token, expired.write.requestID, rejection))
         }
         for token in reads.removeExpired(at: now) {
             effects.append(.readRejected(token: token, raft.leader == nil ? .noLeader : .noQuorum))

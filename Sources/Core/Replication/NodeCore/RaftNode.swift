@@ -200,7 +200,9 @@ public struct RaftNode: Sendable {
     package mutating func isLeftBehind(at now: Instant) -> Bool { replica.isLeftBehind(at: now) }
 
     /// Returns the outcome of a relayed write's first copy, if it may be reported again.
-    package mutating func firstOutcome(of id: RequestID) -> Outcome? { replica.firstOutcome(of: id) }
+    package mutating func firstOutcome(of id: RequestID, in shard: ShardID? = nil) -> Outcome? {
+        replica.firstOutcome(of: id, in: shard)
+    }
 
     /// Whether a leader transfer to this peer would probably succeed now.
     package func isSuccessor(_ id: NodeID) -> Bool {

@@ -95,7 +95,9 @@ package struct RequestTable {
     var count: Int { byToken.count }
 
     package mutating func insert(_ request: PendingRequest) -> UInt64 {
-        lastToken += 1
+        // The number wraps without changing the owner.
+        let numbers: UInt64 = 1 << Self.ownerShift - 1
+        lastToken = lastToken & ~numbers | (lastToken + 1) & numbers
         byToken[lastToken] = request
         return lastToken
     }

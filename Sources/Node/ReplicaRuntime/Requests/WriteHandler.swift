@@ -104,7 +104,9 @@ package final class WriteHandler: EnvironmentAccess {
     /// Responds to a further copy of a relayed write. Only the first copy's request may hold a lease or keep
     /// waiting for work, and only its replica releases what an absent client has acquired.
     private func finishDuplicate(_ plan: WritePlan, _ id: RequestID, on handle: RequestHandle) {
-        guard plan.hold == nil, plan.retry == nil, let outcome = core.node.firstOutcome(of: id) else {
+        guard plan.hold == nil, plan.retry == nil,
+            let outcome = core.node.firstOutcome(of: id, in: core.shard)
+        else {
             return fail(plan, id, .outcomeUnknown, detail: Self.duplicateDetail, on: handle)
         }
         audit(outcome, of: plan, on: handle)

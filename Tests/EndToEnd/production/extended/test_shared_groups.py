@@ -1,5 +1,6 @@
 """Shards share Raft groups, whose number follows the machines."""
 
+import json
 import time
 from collections import Counter
 from datetime import UTC, datetime
@@ -59,6 +60,18 @@ def test_shards_follow_the_machines_and_backups_span_their_moves(cluster, checks
     # A restore gives each shard a group of its own, and the planner packs them.
     wait_until("the copy is packed", lambda: all(group_count(node) == len(["sharded", "copy"]) for node in cluster.voters))
     assert stored_keys(admin, "/ns/copy") == restored
+
+
+@pytest.mark.cluster(hosts=1, **SETTINGS)
+def test_merged_writes_reach_every_shard_of_a_group(cluster):
+    keys = {f"w{index}" for index in range(20 * SHARDS)}
+    lines = "".join(json.dumps({"key": key, "value": "v"}) + "\n" for key in keys).encode()
+    for node in cluster.nodes:
+        admin = cluster.client(node, ADMIN)
+        report = admin.stream("POST", f"/ns/{SHARDED}/kv", lines, {"Content-Type": "application/x-ndjson"}).read()
+        assert json.loads(report.splitlines()[-1])["applied"] == len(keys)
+        assert stored_keys(admin, f"/ns/{SHARDED}") == keys
+        assert admin.delete(f"/ns/{SHARDED}/kv?prefix=w").json()["deleted"] == len(keys)
 
 
 @pytest.mark.cluster(hosts=0, spares=3, **SETTINGS)
