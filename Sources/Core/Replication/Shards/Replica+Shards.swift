@@ -108,7 +108,6 @@ extension RaftNode {
 
     /// Returns the address of a carried shard, which is valid until the node applies entries or a snapshot.
     package static func shard(_ id: ShardID, in store: UnsafePointer<Keyspace>) -> UnsafePointer<Keyspace>? {
-        guard let slot = unsafe store.pointee.shards.slot(of: id) else { return nil }
-        return unsafe store.pointee.shards.address(ofKeyspaceIn: slot)
+        unsafe CarriedShards.address(of: id, in: &UnsafeMutablePointer(mutating: store).pointee)
     }
 }

@@ -107,7 +107,9 @@ extension Keyspace {
     /// The approximate size of a checkpoint.
     package var checkpointBytes: Int {
         let own: Int = logicalBytes + historyBytes + coordination.byteCount + 24 * (count + requests.count)
-        return shards.all.reduce(own) { $0 + $1.keyspace.checkpointBytes + $1.receivedBytes }
+        return shards.all.indices.reduce(own) { total, slot in
+            total + shards.read(slot: slot) { $0.checkpointBytes } + shards.all[slot].receivedBytes
+        }
     }
 
     /// The memory that the replicated state uses. Takes constant time. The history's share can differ between
@@ -131,7 +133,7 @@ extension Keyspace {
             requests.count * MemoryLayout<RequestRecord>.stride + relayedWrites.byteCount
         usage[.coordination] = rows[.access] + rows[.other] + access.tokens.byteCount
         for slot in shards.all.indices where !shards.isCopyOfOwn(slot) {
-            usage.add(shards.all[slot].keyspace.memoryUsage)
+            usage.add(shards.read(slot: slot) { $0.memoryUsage })
             // The received bytes are kept beside the records that were read from them.
             usage[.keys] += 2 * shards.all[slot].receivedBytes
         }

@@ -91,6 +91,17 @@ package struct CarriedShards: Sendable {
         unsafe all.withUnsafeBufferPointer { unsafe ($0.baseAddress! + slot).pointer(to: \.keyspace) }
     }
 
+    /// The same by ID. The store is only read, and passed `inout` so that its shards are not copied.
+    package static func address(of id: ShardID, in store: inout Keyspace) -> UnsafePointer<Keyspace>? {
+        guard let slot = store.shards.slot(of: id) else { return nil }
+        return unsafe store.shards.address(ofKeyspaceIn: slot)
+    }
+
+    /// Reads a shard's state in place. `body` must not change it.
+    func read<Value>(slot: Int, _ body: (inout Keyspace) -> Value) -> Value {
+        unsafe body(&UnsafeMutablePointer(mutating: address(ofKeyspaceIn: slot)!).pointee)
+    }
+
     /// Adds a shard, or replaces the one with its ID.
     mutating func set(_ shard: CarriedShard) {
         if let slot = slot(of: shard.record.id) { return all[slot] = shard }
@@ -105,10 +116,10 @@ package struct CarriedShards: Sendable {
     }
 
     /// Adds up a size over the shards. The sealed copy of the own store shares that store's memory.
-    func total(_ size: (borrowing Keyspace) -> Int) -> Int {
+    func total(_ size: (inout Keyspace) -> Int) -> Int {
         var total: Int = 0
         for slot in all.indices where !isCopyOfOwn(slot) {
-            total += size(all[slot].keyspace) + all[slot].receivedBytes
+            total += read(slot: slot, size) + all[slot].receivedBytes
         }
         return total
     }
@@ -120,7 +131,7 @@ extension Keyspace {
     /// The total size of the keys and current values, with those of the carried shards.
     package var logicalBytesInGroup: Int { logicalBytes + shards.total { $0.logicalBytes } }
     package var historyBytesInGroup: Int { historyBytes + shards.total { $0.historyBytes } }
-    package var countInGroup: Int { shards.all.reduce(count) { $0 + $1.keyspace.count } }
+    package var countInGroup: Int { shards.all.indices.reduce(count) { $0 + shards.read(slot: $1) { $0.count } } }
 
     /// The budget of the own store, or in a carrier that of a shard.
     package var cacheBudgetOfGroup: CacheBudget {

@@ -17,6 +17,8 @@ struct BackupDownload {
 
     let query: BackupQuery
     let traits: RequestTraits
+    /// The checkpoint or frozen copy that is being opened.
+    var position: LogPosition?
     /// The byte range still to be sent; nil until the response has started.
     var remaining: Range<Int>?
     /// Whether the next chunk is being read.
@@ -111,6 +113,7 @@ package final class BackupDownloads: EnvironmentAccess {
         _ position: LogPosition, _ query: BackupQuery, _ traits: RequestTraits, on handle: RequestHandle
     ) {
         guard begin(query, traits, on: handle) else { return }
+        active[handle]?.position = position
         guard !store.hasCheckpoints else { return backupQueue.deliver(.open(handle, position)) }
         let current: FrozenState = store.frozen
         backupQueue.deliver(
@@ -151,13 +154,23 @@ package final class BackupDownloads: EnvironmentAccess {
             onDamage(.damaged(position, reason))
         case .notFound:
             remove(handle)
-            guard download.remaining != nil else {
-                return responder.reject(handle, .snapshotNotFound, traits)
-            }
+            guard download.remaining != nil else { return openSuccessor(of: download, on: handle) }
             // Close the connection, so that the client does not mistake the partial file for a complete one.
             transport.close(handle)
             responder.notifyClosed(handle)
         }
+    }
+
+    /// Newer checkpoints can replace the latest one before the backup thread has opened it.
+    private func openSuccessor(of download: BackupDownload, on handle: RequestHandle) {
+        let newest: LogPosition = core.node.replica.checkpoint.position
+        switch download.query {
+        case .create, .fetch(nil, _):
+            guard store.hasCheckpoints, newest != download.position else { break }
+            return open(newest, download.query, download.traits, on: handle)
+        case .list, .fetch: break
+        }
+        responder.reject(handle, .snapshotNotFound, download.traits)
     }
 
     private func sendHead(

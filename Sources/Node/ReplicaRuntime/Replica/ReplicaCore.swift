@@ -68,6 +68,11 @@ public import Store
         unsafeAddress { storeAddress }
         unsafeMutableAddress { UnsafeMutablePointer(mutating: storeAddress) }
     }
+    /// The index of the store's last applied entry.
+    var appliedIndex: LogIndex {
+        func index(of keyspace: inout Keyspace) -> LogIndex { keyspace.appliedIndex }
+        return index(of: &borrowedKeyspace)
+    }
     /// The group's own store, which has its members and the position of its log.
     @inlinable @inline(__always) package var groupStore: Keyspace { unsafeAddress { ownStore } }
 

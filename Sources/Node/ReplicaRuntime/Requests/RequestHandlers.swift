@@ -292,10 +292,9 @@ package final class RequestHandlers: EnvironmentAccess {
     /// Whether a response or stream may be waiting for its client to read.
     package var hasOutput: Bool { !watches.isEmpty || streams.count > 0 || writes.hasDeferredResponses }
 
-    /// Whether the requests in flight need only their outcomes, and no turn.
+    /// Whether the requests in flight need only their outcomes or the scheduler, and no turn.
     var isQuiet: Bool {
-        waiters.isEmpty && calls.pendingCount == 0 && !hasOutput && holds.isEmpty && deferred.isEmpty
-            && !reads.hasHistoricalReads
+        waiters.isEmpty && !hasOutput && holds.isEmpty && deferred.isEmpty && !reads.hasHistoricalReads
     }
 
     // MARK: Shutdown

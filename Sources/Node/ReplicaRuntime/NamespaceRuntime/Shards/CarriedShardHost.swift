@@ -35,6 +35,7 @@ final class CarriedShardHost: EnvironmentAccess {
     /// How many of the awake shards have run their timers.
     private var timedCount: Int = 0
     private var withEffects: [CarriedShardTurn] = []
+    private var resumed: [CarriedShardTurn] = []
     /// The shards with requests that wait or stream.
     private var busy: [CarriedShardTurn] = []
     /// No shard's timer is due before this time.
@@ -64,7 +65,7 @@ final class CarriedShardHost: EnvironmentAccess {
     var isDrained: Bool { all.allSatisfy(\.isDrained) && !backups.isWriting }
     var isIdle: Bool { all.allSatisfy(\.shard.isIdle) }
     /// Whether a shard has requests that wait or stream. Any other request is activity in the group.
-    var hasClients: Bool { !busy.isEmpty || !awake.isEmpty && !awake.allSatisfy(\.isQuiet) }
+    var hasClients: Bool { !busy.isEmpty || !awake.isEmpty && awake.contains(where: \.hasClients) }
     var hasOutput: Bool { busy.contains(where: \.hasOutput) }
     var hasHolds: Bool { busy.contains(where: \.shard.hasHolds) }
 
@@ -144,15 +145,15 @@ final class CarriedShardHost: EnvironmentAccess {
             HostedShard(entry, components, root: root, outlet: outlet), number: lastNumber,
             group: environment,
             resources: replica.operations.resources)
-        components.base.admission.scheduler.onResume = { [weak self, weak turn] in
-            guard let self, let turn, byNumber[turn.number] === turn else { return }
+        components.base.admission.scheduler.onResume = { [unowned self, unowned turn] in
             onInput()
-            wake(turn)
+            turn.touch(in: turnNumber)
+            if !exchange(&turn.isResumed, with: true) { resumed.append(turn) }
         }
         components.handlers.reads.siblings = SiblingReader(
             core: components.base.core, responder: components.base.responder
-        ) { [weak self] id in
-            guard let self, let sibling = serving[id], sibling.shard.core.acceptsWrites else { return nil }
+        ) { [unowned self] id in
+            guard let sibling = serving[id], sibling.shard.core.acceptsWrites else { return nil }
             sibling.touch(in: turnNumber)
             return sibling.shard.core
         }
@@ -165,6 +166,10 @@ final class CarriedShardHost: EnvironmentAccess {
 
     private func close(_ turn: CarriedShardTurn) {
         turn.shard.close()
+        // Queued steps outlive the shard. Weak references would slow down every retain of the host.
+        turn.shard.components.base.admission.scheduler.onResume = {}
+        turn.shard.components.handlers.reads.siblings = nil
+        resumed.removeAll { $0 === turn }
         turn.shard.components.store.downloads.removeAll()
         byNumber[turn.number] = nil
         all.removeAll { $0 === turn }
@@ -190,7 +195,8 @@ final class CarriedShardHost: EnvironmentAccess {
         owners[Int(handle.slot)] = turn.number
         turn.touch(in: turnNumber)
         turn.shard.route(request, on: handle)
-        if !turn.isAwake, !request.hasPathPrefix("/kv/") || !turn.isQuiet { wake(turn) }
+        if !request.hasPathPrefix("/kv/") { turn.hasResourceCalls = true }
+        if !turn.isAwake, !turn.isQuiet { wake(turn) }
         return true
     }
 
@@ -262,13 +268,14 @@ final class CarriedShardHost: EnvironmentAccess {
     // MARK: Turns
 
     var deadline: Instant {
-        guard awake.isEmpty else { return .zero }
+        guard awake.isEmpty, resumed.isEmpty else { return .zero }
         return busy.reduce(nextDue) { $1.hasOutput ? min($0, $1.deadline) : $0 }
     }
 
     /// Runs the timers of the shards that are due, before the group replicates.
     func runTimers() {
         guard !all.isEmpty else { return }
+        wakeResumed()
         if nextDue <= now {
             nextDue = .never
             for turn in all {
@@ -287,6 +294,7 @@ final class CarriedShardHost: EnvironmentAccess {
     func deliver() {
         defer { turnNumber += 1 }
         guard !all.isEmpty else { return }
+        wakeResumed()
         let conditions = (
             core.isRemoved || core.outOfService != nil, environment.isDraining, core.isQuiescent
         )
@@ -309,6 +317,14 @@ final class CarriedShardHost: EnvironmentAccess {
             }
             if turn.hasLeft, turn.isDrained { close(turn) }
         }
+    }
+
+    private func wakeResumed() {
+        for turn in resumed {
+            turn.isResumed = false
+            if !turn.isAwake, turn.hasLeft || !turn.isQuiet { wake(turn) }
+        }
+        resumed.removeAll(keepingCapacity: true)
     }
 
     private var needsAccess: Bool { accessVersion.map { $0 < root.snapshot.access.version } ?? true }

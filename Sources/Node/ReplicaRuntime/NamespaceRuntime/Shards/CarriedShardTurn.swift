@@ -27,6 +27,10 @@ final class CarriedShardTurn: EffectPerformer {
     var isAwake: Bool = false
     var hasEffects: Bool = false
     var isBusy: Bool = false
+    /// Whether the shard is in its host's list of those for which the scheduler has run a step.
+    var isResumed: Bool = false
+    /// Whether a call that may be queued concerns more than a key, so that its steps need whole turns.
+    var hasResourceCalls: Bool = false
     private(set) var nextTurn: Instant = .zero
     private(set) var hasOutput: Bool = false
     private var seenIndex: LogIndex = .zero
@@ -61,12 +65,13 @@ final class CarriedShardTurn: EffectPerformer {
         components.turn.begin()
     }
 
-    var isQuiet: Bool { components.turn.isQuiet }
+    var isQuiet: Bool { !hasResourceCalls && components.turn.isQuiet }
+    var hasClients: Bool { !components.turn.isQuiet }
     var hasLeft: Bool { shard.environment.hasShardLeft }
     var isDrained: Bool { components.clients.drain.isDrained }
 
     /// Whether a shard with clients needs a turn, although it has had no input.
-    func isDue(at now: Instant) -> Bool { shard.core.keyspace.appliedIndex != seenIndex || deadline <= now }
+    func isDue(at now: Instant) -> Bool { shard.core.appliedIndex != seenIndex || deadline <= now }
 
     var deadline: Instant { hasOutput ? min(nextTurn, nextWork) : nextTurn }
 
@@ -99,7 +104,8 @@ final class CarriedShardTurn: EffectPerformer {
             components.clients.drain.beginForShard(at: drain.began ?? shard.now)
             components.clients.drain.advance()
         }
-        seenIndex = shard.core.keyspace.appliedIndex
+        if components.base.admission.scheduler.pendingCount == 0 { hasResourceCalls = false }
+        seenIndex = shard.core.appliedIndex
         hasOutput = components.turn.hasOutput
         nextTurn = min(nextWork, latest)
     }

@@ -29,18 +29,20 @@ package struct ShardStatistics: Sendable {
         id = shard.entry.shardID
         name = shard.entry.name
         address = core.shard
-        storedBytes = core.keyspace.storedBytes
-        memoryBytes = core.keyspace.memoryUsage.total
         callCount = shard.callCount
-        appliedIndex = core.keyspace.appliedIndex
         requestsPerSecond = core.isQuiescent ? 0 : shard.observer.requestsPerSecond
         isLed = core.isReady && core.acceptsWrites
-        sizeLimit = core.keyspace.sizeLimit
-        rejectedGrowth = core.keyspace.rejectedGrowth
-        if isLed, shard.entry.sharding.count > 1, let shares = core.keyspace.quotaShares {
-            quotas = (core.keyspace.quotasWithUsage, shares)
-        }
         findings = shard.observer.findings
+        measure(&core.borrowedKeyspace, dividesQuotas: isLed && shard.entry.sharding.count > 1)
+    }
+
+    private mutating func measure(_ keyspace: inout Keyspace, dividesQuotas: Bool) {
+        storedBytes = keyspace.storedBytes
+        memoryBytes = keyspace.memoryUsage.total
+        appliedIndex = keyspace.appliedIndex
+        sizeLimit = keyspace.sizeLimit
+        rejectedGrowth = keyspace.rejectedGrowth
+        if dividesQuotas, let shares = keyspace.quotaShares { quotas = (keyspace.quotasWithUsage, shares) }
     }
 }
 
