@@ -32,18 +32,10 @@ import Testing
 
     @Test func `a namespace that outgrows its nodes is advised more shards`() {
         var stats = OutgrownShardStats(shard: "orders", lacks: .memory, spareNodes: ["n4", "n5", "n6"])
-        stats.replicaSets = 4
-        #expect(stats.findings(by: reporter)[0].next.contains("parley ns create orders --shards 4, and"))
-        stats.dividesOnline = true
         #expect(stats.findings(by: reporter)[0].next == "parley ns set orders --shards 64")
         (stats.shardCount, stats.maxShardCount) = (48, 256)
         #expect(stats.findings(by: reporter)[0].next == "parley ns set orders --shards 96")
         stats.shardCount = 200
         #expect(stats.findings(by: reporter).isEmpty)
-    }
-
-    @Test func `one of two busy shards is advised other nodes`() {
-        let stats = HotShardStats(shards: ["carts.0", "carts.2"], spareNodes: ["n4", "n5", "n6"])
-        #expect(stats.findings(by: reporter).map(\.next) == ["parley ns set carts.0 --nodes n4,n5,n6"])
     }
 }

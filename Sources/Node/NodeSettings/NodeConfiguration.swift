@@ -86,8 +86,6 @@ public struct NodeConfiguration: Sendable {
     public var checkAuthorities: String?
     /// Whether fault injection is enabled.
     public var enablesFaults = false
-    /// Whether the shards of a namespace share Raft groups, as far as this node decides that.
-    package var sharesGroups: Bool = false
     /// The highest format level (the version of the disk and peer formats) that this node lets the cluster
     /// adopt.
     public var maxFormatLevel = FormatLevel.newest

@@ -37,7 +37,6 @@ final class Cluster {
     var name: String = "simulated"
     /// Whether ``portNamespace`` has etcd and Consul ports, which also affect its placement.
     var hasNamespacePorts: Bool = false
-    var sharesGroups: Bool = false
     var adminToken: String?
     var appToken: String?
     /// When the last fault ended; never during one.
@@ -210,7 +209,6 @@ final class Cluster {
                 "GLIBC_TUNABLES=glibc.malloc.tcache_count=0",
                 "PARLEY_ENDPOINTS=" + voters.map(url).joined(separator: ","),
             ]
-        if sharesGroups { environment.append("PARLEY_SHARED_GROUPS=true") }
         if let adminToken { environment.append("PARLEY_AUTH_TOKEN=\(adminToken)") }
         let process: SimulatedProcess = try SimulatedProcess(
             [programs.server] + arguments, environment: environment, on: machine, in: network)

@@ -68,7 +68,6 @@ package enum NodeSimulation {
         func select<Scenario>(_ all: [Scenario]) -> Scenario { all[Int(seed % UInt64(all.count))] }
         let procedures: Procedures = Procedures(cluster)
         cluster.hasNamespacePorts = profile == .node
-        cluster.sharesGroups = profile == .shards
         if profile == .fleet { cluster.spreadOverZones() }
         let proxyScenario: ProxyScenarios.Kind = select(ProxyScenarios.Kind.allCases)
         if profile == .proxy { ProxyScenarios.addProxy(for: proxyScenario, to: cluster) }

@@ -202,7 +202,6 @@ extension Serve {
         try configureBackups(&configuration, environment)
         configuration.auditLog = try logging.audit(environment)
         configuration.enablesFaults = try environment.flag(logging.enableFaults, "PARLEY_ENABLE_FAULTS")
-        configuration.sharesGroups = try environment.flag(false, "PARLEY_SHARED_GROUPS")
         if let size = try environment.value(timing.snapshotLogSize, "PARLEY_SNAPSHOT_LOG_SIZE") {
             guard size.bytes >= 1 << 20 else { throw .usage("--snapshot-log-size must be at least 1MiB") }
             configuration.checkpointLogBytes = size.bytes

@@ -131,7 +131,9 @@ extension Keyspace {
     /// The total size of the keys and current values, with those of the carried shards.
     package var logicalBytesInGroup: Int { logicalBytes + shards.total { $0.logicalBytes } }
     package var historyBytesInGroup: Int { historyBytes + shards.total { $0.historyBytes } }
-    package var countInGroup: Int { shards.all.indices.reduce(count) { $0 + shards.read(slot: $1) { $0.count } } }
+    package var countInGroup: Int {
+        shards.all.indices.reduce(count) { $0 + shards.read(slot: $1) { $0.count } }
+    }
 
     /// The budget of the own store, or in a carrier that of a shard.
     package var cacheBudgetOfGroup: CacheBudget {

@@ -16,14 +16,12 @@ final class GrowthAdvisor: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private let calls: NodeScheduler
-    private let sharesGroups: Bool
 
-    init(root: RootReplica, host: NamespaceHost, calls: NodeScheduler, sharesGroups: Bool) {
+    init(root: RootReplica, host: NamespaceHost, calls: NodeScheduler) {
         environment = root.environment
         self.root = root
         self.host = host
         self.calls = calls
-        self.sharesGroups = sharesGroups
     }
 
     var checks: [any DiagnosticCheck] {
@@ -69,25 +67,18 @@ final class GrowthAdvisor: EnvironmentAccess {
     /// `shards` are this node's shards of the namespace that overloads it.
     private func loadCheck(_ shards: [OpenShard]) -> (any DiagnosticCheck)? {
         let total: Int = shards.reduce(0) { $0 + $1.statistics.requestsPerSecond }
+        // Placement parts several hot shards by itself.
         let hot: [OpenShard] = shards.filter { $0.statistics.requestsPerSecond * 4 > total }
-            .sorted { $0.entry.name < $1.entry.name }
-        guard let first = hot.first, hot.allSatisfy(isUnaided) else { return nil }
+        guard hot.count == 1, let shard = hot.first, isUnaided(shard),
+            shard.statistics.requestsPerSecond * 2 > total
+        else { return nil }
         // A node's only shard of the namespace may be no busier than those on the other nodes.
         let rivals: [Namespace] =
-            shards.count > 1 ? hot.map(\.entry) : root.core.keyspace.shards(of: first.entry.baseName)
+            shards.count > 1 ? [shard.entry] : root.core.keyspace.shards(of: shard.entry.baseName)
         let spare: [ClusterMember] = spareNodes(beside: rivals)
-        guard spare.count >= first.entry.replicaCount else { return nil }
-        if hot.count == 1 {
-            guard first.statistics.requestsPerSecond * 2 > total else { return nil }
-            return stats(of: first.entry, lacks: .processor, spare: spare)
-        }
-        // Placement parts carried shards by itself.
-        guard !first.entry.isCarried, !dividesOnline else { return nil }
-        return HotShardStats(
-            shards: hot.map(\.entry.name), spareNodes: spare.prefix(first.entry.replicaCount).map(\.name))
+        guard spare.count >= shard.entry.replicaCount else { return nil }
+        return stats(of: shard.entry, lacks: .processor, spare: spare)
     }
-
-    private var dividesOnline: Bool { sharesGroups && root.core.keyspace.agreedLevel >= .sharedGroups }
 
     private func stats(
         of shard: Namespace, lacks resource: OutgrownShardStats.Resource, spare: [ClusterMember]
@@ -99,8 +90,6 @@ final class GrowthAdvisor: EnvironmentAccess {
         stats.shardCount = shard.sharding.count
         stats.maxShardCount = Sharding.counts.upperBound
         stats.depth = shard.sharding.depth
-        stats.replicaSets = memberList.members.count / max(1, shard.replicaCount)
-        stats.dividesOnline = dividesOnline
         return stats
     }
 }

@@ -73,7 +73,7 @@ final class NamespaceComponents {
         monitor = NamespaceMonitor(
             root: root, host: host, relay: relay, ports: ports.monitor, sizeLimits: sizeLimits)
         advisor = GrowthAdvisor(
-            root: root, host: host, calls: calls, sharesGroups: root.configuration.sharesGroups)
+            root: root, host: host, calls: calls)
         let survey: ReplicaSurvey = ReplicaSurvey(
             root: root, peerChannel: base.peerChannel, responder: base.responder, host: host,
             validator: replica.network.validator, peerSender: replica.network.peerSender)

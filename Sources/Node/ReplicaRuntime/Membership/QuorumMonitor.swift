@@ -57,7 +57,7 @@ package final class QuorumMonitor: EnvironmentAccess {
     }
 
     /// If the operation may place replicas, adds the members that it should avoid. The state machine can't
-    /// know which are reachable, nor whether this node lets shards share groups.
+    /// know which are reachable.
     package func addUnreachableMembers(to operation: inout Store.Operation) {
         // Comparing types is far cheaper than a cast that fails.
         guard let action = operation.action,
@@ -66,7 +66,7 @@ package final class QuorumMonitor: EnvironmentAccess {
         switch action {
         case var action as PutNamespace:
             action.unreachable = health.slowNodes.degraded.union(health.doubtful).sorted()
-            action.sharesGroups = configuration.sharesGroups && core.keyspace.agreedLevel >= .sharedGroups
+            action.sharesGroups = core.keyspace.agreedLevel >= .sharedGroups
             operation = Store.Operation.act(action).requiring(operation.settingCondition)
         case var action as ChangeMembers where !core.keyspace.namespaces(limit: 1).isEmpty:
             action.unreachable = health.doubtful

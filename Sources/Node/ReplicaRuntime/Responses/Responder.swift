@@ -243,7 +243,6 @@ extension HTTPAPI {
             nodeName: configuration.name, advertisedURL: memberList.localMember.clientURL,
             clusterName: configuration.clusterName, version: parleyVersion)
         settings.pathPrefix = configuration.namespace.map { "/ns/\($0)" }
-        settings.dividesNamespaces = configuration.sharesGroups
         settings.corsOrigins = configuration.corsOrigins
         settings.hasUnpublishedDNS = configuration.dnsPort?.namesPublicServices == false
         settings.limits.importedValueBytes = max(

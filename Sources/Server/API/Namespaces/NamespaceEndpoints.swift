@@ -64,7 +64,7 @@ extension RouteEntry {
             let name: String = try namespaceName(request, orShard: method == .patch)
             let body: AuthRequestBody = try AuthRequestBody(
                 request, api, ["replicas", "nodes", "shards", "depth", "max_bytes", "leader_zone", "pinned"])
-            if method == .patch, api.settings.dividesNamespaces, let action = try division(body, of: name) {
+            if method == .patch, let action = try division(body, of: name) {
                 return try plan(action, method, request, api, allowsHold: false) { describe($0.output) }
             }
             let action: PutNamespace = try placement(body, of: name, isUpdate: method == .patch)

@@ -33,8 +33,6 @@ public struct HTTPAPI: Sendable {
         public var limits = Limits()
         /// Whether the node has a DNS port without a list of public services.
         package var hasUnpublishedDNS: Bool = false
-        /// Whether a change of `shards` divides a namespace.
-        package var dividesNamespaces: Bool = false
         /// Returns the TZif file of a time zone, or nil if the zone is unknown.
         package var timeZoneFile: @Sendable (String) -> [UInt8]? = { _ in nil }
 

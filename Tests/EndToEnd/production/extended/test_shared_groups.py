@@ -12,7 +12,7 @@ from fixture.waiting import wait_until
 from traffic import Traffic, stored_keys
 
 SHARDS = 12
-SETTINGS = {"shares_groups": True, "shards": SHARDS, "sync_delay_ms": 0, "etcd": False, "consul": False}
+SETTINGS = {"shards": SHARDS, "sync_delay_ms": 0, "etcd": False, "consul": False}
 
 
 def layout(admin, name=SHARDED):

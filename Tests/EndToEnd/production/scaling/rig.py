@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import tempfile
 import time
 from pathlib import Path
@@ -18,13 +17,11 @@ PATH = f"/ns/{SHARDED}"
 QUIET_SECONDS = 3
 IDLE_NODE_SECONDS = 20
 SETTLE_SECONDS = 600
-PASSED_VARIABLES = ("PARLEY_SHARED_GROUPS",)
 
 
 @contextlib.contextmanager
 def started(settings, program, directory, port):
     cluster = Cluster(settings, program, Path(tempfile.mkdtemp(dir=directory)), port)
-    cluster.set_variables(**{name: os.environ[name] for name in PASSED_VARIABLES if name in os.environ})
     try:
         cluster.start()
         yield cluster

@@ -51,12 +51,9 @@ final class ShardMover: EnvironmentAccess {
         return exchange(&postponed, with: waiting) != waiting || hasNewLoads
     }
 
-    /// A namespace that has carriers needs its plans, whichever node leads.
     private var managedShards: [Namespace] {
         guard root.core.keyspace.agreedLevel >= .sharedGroups else { return [] }
-        if configuration.sharesGroups { return host.catalogue.values.filter { $0.sharding.count > 1 } }
-        let names: Set<String> = Set(host.groups.values.filter(\.isCarrier).map(\.baseName))
-        return names.isEmpty ? [] : host.catalogue.values.filter { names.contains($0.baseName) }
+        return host.catalogue.values.filter { $0.sharding.count > 1 }
     }
 
     func propose(among groups: [Namespace], _ nodes: ShardObservations) -> ShardPlan {
