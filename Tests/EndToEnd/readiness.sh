@@ -3,19 +3,20 @@
 # that returns after its namespace was deleted.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
-SHARDS=9
+TENANTS=8
 parley() { "$PARLEY_BIN" "$@" --endpoints "$(url 1)" --timeout 30s; }
 exit_code() { parley "$@" >/dev/null 2>&1 && echo 0 || echo $?; }
 at_risk() { curl -s -m 15 "$(url 1)/members/$1/check-stop" | jq -r '[.at_risk[].name] | join(" ")'; }
 start_all
 wait_ready
-within 20 parley ns create carts --shards $SHARDS >/dev/null
+within 20 parley ns create carts --shards 9 >/dev/null
+for k in $(seq $TENANTS); do parley ns create "t$k" >/dev/null; done
 for k in $(seq 24); do parley put --ns carts "k$k" v >/dev/null; done
 
 curl -s -m 15 -A kube-probe/1.34 -o /dev/null "$(url 1)/startupz"
 check "a kubelet's probe that needs a leader is reported" within 10 grep -q 'probe /livez' "$WORK/n1.log"
 same "any node of a healthy cluster may be stopped" 0 "$(exit_code members check-stop n2 --wait 30s)"
-same "the check covers all groups, also below a namespace's URL" $((SHARDS + 1)) \
+same "the check covers all groups, also below a namespace's URL" $((TENANTS + 2)) \
     "$(parley members check-stop n3 --wait 30s --ns carts | jq .groups)"
 same "an unknown member is not found" 3 "$(exit_code members check-stop n9)"
 for i in 3 2 1; do
@@ -28,10 +29,10 @@ done
 same "no key is lost" 24 "$(get -m 30 "$(url 1)/ns/carts/kv?count&timeout=20s" | jq .count)"
 
 leads_its_share() {
-    [ "$(for ((k = 0; k < SHARDS; k++)); do get "$(url 1)/ns/carts.$k/leader"; done | jq -s 'map(select(.name == "n1")) | length')" -ge $((SHARDS / 3)) ]
+    [ "$(get "$(url 1)/ns/carts.0/leader" "$(url 1)/ns/t[1-$TENANTS]/leader" | jq -s 'map(select(.name == "n1")) | length')" -ge 3 ]
 }
 check "the node that started last leads its share again" within 40 leads_its_share
-parley ns delete carts --confirm carts >/dev/null
+for name in carts $(seq -f t%g $TENANTS); do parley ns delete "$name" --confirm "$name" >/dev/null; done
 
 for name in cache lost; do
     parley ns create $name --nodes n3 >/dev/null
