@@ -104,8 +104,8 @@ import Testing
 
     @Test mutating func `a whole restore replaces the carriers, although a shard has moved meanwhile`() throws
     {
+        moveFirstShard()
         try restore("carts", shards: 3) { test in
-            test.moveFirstShard()
             _ = test.catalogue["carts.0"].map { test.catalogue.run(EndShardMove(of: $0, hasArrived: true)) }
         }
         #expect(keyspace.groups().map(\.group.rawValue) == [22, 23, 24])

@@ -102,6 +102,39 @@ import Testing
         }
     }
 
+    @Test(arguments: [3, 6]) func `each set gets another group if one needs another core`(nodes: Int) {
+        var cluster = ShardedCluster(nodes: nodes, shards: 24)
+        cluster.settle()
+        let moveCount = cluster.shards.moveCount
+        cluster.setLoads { index, _ in ShardLoad(rate: index < nodes / 3 ? 99 : 1, needsCoreAfter: moveCount)
+        }
+        cluster.settle()
+        #expect(cluster.counts.count == nodes / 3, "one shard has most of each group's requests")
+        cluster.setLoads { _, _ in ShardLoad(rate: 1_000, needsCoreAfter: moveCount) }
+        cluster.settle()
+        #expect(cluster.counts == Array(repeating: 36 / nodes, count: 2 * nodes / 3))
+        cluster.setLoads { _, _ in ShardLoad() }
+        cluster.grow(to: 9)
+        cluster.settle()
+        #expect(cluster.counts == [4, 4, 4, 4, 4, 4])
+        #expect(cluster.usedNodes == (1...9).flatMap { [NodeID($0), NodeID($0)] })
+    }
+
+    @Test func `a need for another core counts after five samples without a move`() {
+        var shard = ShardedCluster(nodes: 3, shards: 2).shards[0]
+        var meter = ShardLoadMeter()
+        let counters = ShardCounters {
+            ($0.shard, $0.group, $0.needsCore) = (shard.shardID, shard.group, true)
+        }
+        func sample(_: Int) -> UInt64? {
+            meter.record([NodeID(1): [counters]], of: [shard], at: .zero)
+            return meter.loads[shard.shardID]?.needsCoreAfter
+        }
+        #expect((1...5).map(sample) == [nil, nil, nil, nil, 0])
+        shard.residence.lastEpoch = 1
+        #expect((1...6).map(sample) == [nil, nil, nil, nil, nil, 1])
+    }
+
     @Test func `a large shard moves alone, and only where it fits twice`() {
         var cluster = ShardedCluster(nodes: 3, shards: 4, sharesGroups: false)
         cluster.setLoads { _, _ in ShardLoad(bytes: 100 << 20) }

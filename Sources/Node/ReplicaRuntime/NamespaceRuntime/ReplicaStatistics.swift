@@ -41,6 +41,8 @@ package struct ReplicaStatistics: Sendable {
     package var logicalBytes: Int = 0
     package var logBytes: Int = 0
     package var unappliedEntries: Int = 0
+    /// Whether the event loop is limited by its one core. Set only for a group with several shards.
+    package var isLoopSaturated: Bool = false
     /// The shards whose clients the replica serves.
     package var shards: [ShardStatistics] = []
 

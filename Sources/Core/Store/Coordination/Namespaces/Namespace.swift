@@ -85,6 +85,8 @@ package struct Namespace: FieldCodable, Equatable {
     /// The zone that should have a replica and the leader; empty for none.
     package var leaderZone: String = ""
     package var residence: Residence = Residence()
+    /// How many groups the namespace had on each replica set once this carrier was added.
+    var groupsPerSet: Int = 1
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -98,7 +100,8 @@ package struct Namespace: FieldCodable, Equatable {
         try f.hidden(&settledVersion)
         try f.hidden(
             &isReady, extendedBy: &restored, unless: RestoredGroup(), and: &residence, unless: Residence())
-        try f.hidden(&continuesCounters, extendedBy: &isRestoring, unless: false)
+        try f.hidden(
+            &continuesCounters, extendedBy: &isRestoring, unless: false, and: &groupsPerSet, unless: 1)
         try f.hidden(&createdAt)
         try f.hidden(&sharding)
         try f.hidden(&isPinned, extendedBy: &maxBytes, unless: 0, and: &leaderZone, unless: "")

@@ -1,4 +1,4 @@
-/// Chooses the event loop for a new replica, so that the shards of a namespace use different cores.
+/// Chooses the event loop for a new replica, so that the groups of a namespace use different cores.
 enum LoopAssignment {
     struct Candidate: Equatable {
         let namespace: String
@@ -25,5 +25,5 @@ enum LoopAssignment {
     }
 
     /// The main loop also routes every request, which beside two others is a full share of the work.
-    private static func usable(among count: Int) -> Range<Int> { (count > 2 ? 1 : 0)..<count }
+    static func usable(among count: Int) -> Range<Int> { (count > 2 ? 1 : 0)..<count }
 }

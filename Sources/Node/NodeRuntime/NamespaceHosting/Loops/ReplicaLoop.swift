@@ -62,6 +62,7 @@ final class ReplicaLoop {
     private var closing: [Entry] = []
     private var reports: [LoopReport] = []
     private var pacer: BatchPacer = BatchPacer()
+    private var saturation: LoopSaturation = LoopSaturation()
     private var review: (number: Int, activeGroups: Int) = (1, 0)
     private var snapshot: RootSnapshot?
     private var isNodeStopping: Bool = false
@@ -331,7 +332,10 @@ final class ReplicaLoop {
     }
 
     private func publish(_ entry: Entry) {
-        let statistics: ReplicaStatistics = ReplicaStatistics(of: entry.replica)
+        var statistics: ReplicaStatistics = ReplicaStatistics(of: entry.replica)
+        statistics.isLoopSaturated =
+            statistics.shards.count > 1 && !entry.replica.isQuiescent
+            && saturation.isSaturated(at: shared.clock.now, statistics: SchedulerStatistics.currentThread)
         let count: Int = max(entries.count, statistics.shards.count)
         entry.statistics.value = statistics
         entry.nextPublication =

@@ -194,6 +194,12 @@ final class ReplicaLoops: EnvironmentAccess {
         return try loop(at: index, on: poller)
     }
 
+    /// Whether a further group of the namespace would get a loop that none of its others has.
+    func hasSpareLoop(for namespace: String) -> Bool {
+        all.count { $0.assignment.namespace == namespace }
+            < LoopAssignment.usable(among: 1 + threads.count).count
+    }
+
     /// Returns the loop of a namespace's etcd and Consul ports, which call its replica directly.
     func loop(forPortOf namespace: String?, on poller: borrowing Poller) throws(SystemError) -> LoopHandle {
         guard let position = portNamespaces.firstIndex(where: { $0 == namespace }) else { return localHandle }

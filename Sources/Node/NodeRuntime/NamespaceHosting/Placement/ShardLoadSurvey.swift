@@ -89,13 +89,17 @@ final class ShardLoadSurvey: EnvironmentAccess, PeerDelegate {
     private var localCounters: [ShardCounters] {
         host.loops.all.filter { $0.namespace.isCarrier || $0.namespace.sharding.count > 1 }.flatMap {
             replica in
-            replica.statistics.shards.map { shard in
+            let statistics: ReplicaStatistics = replica.statistics
+            let needsCore: Bool =
+                statistics.isLoopSaturated && host.loops.hasSpareLoop(for: replica.namespace.baseName)
+            return statistics.shards.map { shard in
                 var counters: ShardCounters = ShardCounters()
                 counters.shard = shard.id
                 counters.group = replica.directory.group
                 counters.bytes = shard.memoryBytes
                 counters.calls = UInt64(truncatingIfNeeded: shard.callCount)
                 counters.entries = shard.appliedIndex.rawValue
+                counters.needsCore = needsCore
                 return counters
             }
         }

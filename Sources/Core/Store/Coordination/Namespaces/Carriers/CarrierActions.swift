@@ -12,12 +12,14 @@ package struct AddCarriers: NamespaceAction, Equatable {
     package var sets: [[NodeID]] = []
     var replicaCount: Int = 0
     var isPinned: Bool = false
+    var groupsPerSet: Int = 1
     package var reason: MoveReason = .balance
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name, &lastGroup, &sets)
         try f.hidden(&replicaCount, &isPinned, &reason)
+        try f.hidden(&groupsPerSet)
     }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
@@ -37,6 +39,7 @@ package struct AddCarriers: NamespaceAction, Equatable {
         var carrier: Namespace = Namespace(carrierFor: shard)
         carrier.replicaCount = replicaCount
         carrier.isPinned = isPinned
+        carrier.groupsPerSet = groupsPerSet
         for nodes in sets {
             let hosts: [ClusterMember] = state.memberList.active.filter {
                 nodes.contains($0.id) && !state.placement(of: $0.id).isDraining

@@ -7,11 +7,13 @@ package struct ShardCounters: FieldCodable {
     package var bytes: Int = 0
     package var calls: UInt64 = 0
     package var entries: UInt64 = 0
+    /// Whether the replica's event loop is the limit, and its node could run another group on another core.
+    package var needsCore: Bool = false
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&shard, &group, &bytes)
-        try f.hidden(&calls, &entries)
+        try f.hidden(&calls, &entries, &needsCore)
     }
 }
 
@@ -20,6 +22,9 @@ package struct ShardLoad: Equatable {
     var bytes: Int = 0
     /// The requests per second on all replicas. A write counts twice, because each replica applies it.
     var rate: Int = 0
+    /// Set if the shard's group has long needed another core: the namespace's `moveCount` at that time.
+    /// After a further move, the group may have enough.
+    var needsCoreAfter: UInt64?
 }
 
 /// Derives the shards' loads from their replicas' counters. A shard keeps its rate while it moves.
@@ -32,6 +37,9 @@ package struct ShardLoadMeter {
         var counters: [NodeID: ShardCounters] = [:]
         var rates: [Int] = Array(repeating: 0, count: ShardLoadMeter.window)
         var bytes: Int?
+        var moveCount: UInt64 = 0
+        /// The number of consecutive samples in which a replica has needed another core.
+        var busySamples: Int = 0
     }
 
     private var histories: [ShardID: History] = [:]
@@ -42,7 +50,11 @@ package struct ShardLoadMeter {
     /// The loads of the shards for which some replica has reported.
     package var loads: [ShardID: ShardLoad] {
         histories.compactMapValues { history in
-            history.bytes.map { ShardLoad(bytes: $0, rate: history.rates.sorted()[Self.window / 2]) }
+            history.bytes.map {
+                ShardLoad(
+                    bytes: $0, rate: history.rates.sorted()[Self.window / 2],
+                    needsCoreAfter: history.busySamples >= Self.window ? history.moveCount : nil)
+            }
         }
     }
 
@@ -56,6 +68,7 @@ package struct ShardLoadMeter {
             for counters in report { byShard[counters.shard, default: [:]][node] = counters }
         }
         let previous: [ShardID: History] = exchange(&histories, with: [:])
+        let moveCounts: [String: UInt64] = Dictionary(grouping: shards, by: \.baseName).mapValues(\.moveCount)
         for shard in shards {
             var history: History = previous[shard.shardID] ?? History()
             let current: [NodeID: ShardCounters] =
@@ -65,6 +78,10 @@ package struct ShardLoadMeter {
             {
                 history.rates = history.rates.dropFirst() + [Int(min(count * 1_000 / milliseconds, 1e9))]
             }
+            let moveCount: UInt64 = moveCounts[shard.baseName] ?? 0
+            let isSteady: Bool = exchange(&history.moveCount, with: moveCount) == moveCount
+            history.busySamples =
+                isSteady && current.values.contains(where: \.needsCore) ? history.busySamples + 1 : 0
             history.residence = shard.residence
             history.counters = current
             history.bytes = current.values.map(\.bytes).max() ?? history.bytes
@@ -87,4 +104,9 @@ package struct ShardLoadMeter {
         // A replica that is catching up applies more entries than were written.
         return entries.min().map { calls + Double($0) }
     }
+}
+
+extension [Namespace] {
+    /// Rises whenever one of these shards begins a move, or arrives.
+    var moveCount: UInt64 { reduce(0) { $0 &+ $1.residence.lastEpoch &+ $1.residence.epoch } }
 }

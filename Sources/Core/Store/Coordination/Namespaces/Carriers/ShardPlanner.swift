@@ -87,7 +87,9 @@ package struct ShardPlanner {
     }
 
     private mutating func plan(_ pool: inout ShardPool, of all: [ShardPool.Shard]) {
-        let wanted: Int = min(pool.shards.count, pool.model.isPinned ? 1 : setCount(for: pool.model))
+        let sets: Int = pool.model.isPinned ? 1 : setCount(for: pool.model)
+        let groupsPerSet: Int = pool.groupsPerSet(on: sets, moveCount: all.map(\.entry).moveCount)
+        let wanted: Int = min(pool.shards.count, sets * groupsPerSet)
         let kept: [Namespace] = keptCarriers(of: pool, count: wanted)
         let surplus: [GroupID] = pool.carriers.map(\.group).filter { id in !kept.contains { $0.group == id } }
         for group in surplus where !all.contains(where: { $0.entry.needs(group) }) {
@@ -96,7 +98,7 @@ package struct ShardPlanner {
         }
         followRequests(in: &pool)
         guard !isPaused else { return }
-        if kept.count < wanted, addCarriers(wanted - kept.count, to: pool, beside: kept) {
+        if kept.count < wanted, addCarriers(wanted - kept.count, to: pool, beside: kept, groupsPerSet) {
             // The next plan counts the new carriers, which no shard should pass by.
             return planned.heldGroups.formUnion(pool.carriers.map(\.group) + pool.shards.map(\.entry.group))
         }
@@ -147,7 +149,7 @@ package struct ShardPlanner {
                 let weight: Int = pool.weight(of: carrier.group)
                 return (
                     weight == 0 ? 1 : 0, nodes.count(where: lost.contains),
-                    nodes.count { uses[$0, default: 0] > 1 }, -weight, carrier.group
+                    nodes.reduce(0) { $0 + uses[$1, default: 0] }, -weight, carrier.group
                 )
             }
             let worst: GroupID? = kept.max { rank($0) < rank($1) }?.group
@@ -157,14 +159,16 @@ package struct ShardPlanner {
     }
 
     /// Returns whether it has planned any.
-    private mutating func addCarriers(_ count: Int, to pool: ShardPool, beside kept: [Namespace]) -> Bool {
+    private mutating func addCarriers(
+        _ count: Int, to pool: ShardPool, beside kept: [Namespace], _ groupsPerSet: Int
+    ) -> Bool {
         guard pool.shards.contains(where: \.entry.isSettled), state.mayAddCarriers(count) else {
             return false
         }
-        let taken: Set<NodeID> = Set(kept.flatMap(\.replicas).map(\.node))
+        let uses: [NodeID: Int] = kept.flatMap(\.replicas).reduce(into: [:]) { $0[$1.node, default: 0] += 1 }
         // The first carrier lowers the number of replicas, so it may exceed their limit meanwhile.
         let free: [Candidate] = placer.candidates.filter {
-            isAvailable($0.id) && !taken.contains($0.id) && $0.shortage(forReplica: 0) == nil
+            isAvailable($0.id) && uses[$0.id, default: 0] < groupsPerSet && $0.shortage(forReplica: 0) == nil
                 && (kept.isEmpty || !$0.isFull && $0.hasSpareRoom(forReplica: 0))
         }
         var sets: [[NodeID]]
@@ -185,7 +189,9 @@ package struct ShardPlanner {
         addition.sets = sets
         addition.replicaCount = pool.model.replicaCount
         addition.isPinned = pool.model.isPinned
-        addition.reason = kept.isEmpty ? .pack : .balance
+        addition.groupsPerSet = groupsPerSet
+        addition.reason =
+            kept.isEmpty ? .pack : kept.allSatisfy { $0.groupsPerSet < groupsPerSet } ? .load : .balance
         planned.additions.append(addition)
         for node in sets.joined() { placer.adjustLoad(of: node, by: 1, for: GroupID.first) }
         return true

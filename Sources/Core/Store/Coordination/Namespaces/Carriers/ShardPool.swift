@@ -48,6 +48,23 @@ struct ShardPool {
         shards.indices.filter { shards[$0].entry.finalGroup == group }
     }
 
+    /// The number of groups on each replica set. It rises by one when a group that could be relieved needs
+    /// another core. `moveCount` is the namespace's.
+    func groupsPerSet(on sets: Int, moveCount: UInt64) -> Int {
+        let current: Int = carriers.map(\.groupsPerSet).max() ?? 1
+        guard carriers.count == sets * current, shards.count > carriers.count,
+            carriers.allSatisfy({ weight(of: $0.group) > 0 }),
+            shards.allSatisfy({ $0.entry.group == $0.entry.finalGroup })
+        else { return current }
+        let needsCore: Bool = carriers.contains { carrier in
+            let loads: [ShardLoad] = members(of: carrier.group).map { shards[$0].load }
+            let total: Int = loads.reduce(0) { $0 + $1.rate }
+            // A shard with most of the requests would saturate any group.
+            return loads.allSatisfy { $0.needsCoreAfter == moveCount && $0.rate * 4 < total * 3 }
+        }
+        return needsCore ? current + 1 : current
+    }
+
     mutating func recordMove(of index: Int, to destination: GroupID) {
         count(index, by: -1)
         shards[index].entry.residence.destination = destination
