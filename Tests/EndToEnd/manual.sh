@@ -12,7 +12,7 @@ SECURED=${SECURED:-}
 ROOT=$(cd "$(dirname "$0")/../.." && pwd)
 MANUAL=Sources/Manual
 PAGES=("$@")
-[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Guarantees,Locks,Tasks,Topics,Services,Messages,Clients,WriteAClient,Operations,Performance,Membership,Backups,Recovery,Namespaces,Memory,Overload,Testing,Upgrades,Consistency,Troubleshooting,Encryption}.md)
+[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Guarantees,Locks,Tasks,Topics,Services,Messages,Clients,WriteAClient,Operations,Performance,Membership,Backups,Recovery,Namespaces,Shards,Memory,Overload,Testing,Upgrades,Consistency,Troubleshooting,Encryption}.md)
 [ $# -gt 0 ] || [ "$SECURED" = auth ] || PAGES+=("$MANUAL/Security.md")
 
 # commands PAGE: the lines of its shell blocks, each with its number, and with this test's ports

@@ -12,15 +12,16 @@ package enum NamespaceSubcommands {
             abstract: "Manage namespaces: separate stores, each replicated on some of the nodes.",
             discussion: """
                   parley ns create orders
-                  parley ns create carts --shards 12 --depth 1
+                  parley ns create carts --shards 64 --depth 1
                   parley put --ns orders cart/7 full
                   parley ns set orders --nodes n4,n5,n6
                   parley ns set orders --max-bytes 512MiB
+                  parley ns set orders --shards 16
                   parley ns delete orders --confirm orders
                   parley ns restore orders
 
-                Each namespace has its own Raft group, so namespaces on different nodes add up in capacity \
-                and throughput. Other commands use a namespace with --ns or PARLEY_NS.
+                Namespaces on different nodes add up in capacity and throughput. One with shards spreads \
+                over more nodes as they join. Other commands use a namespace with --ns or PARLEY_NS.
                 """,
             subcommands: [
                 List.self, Show.self, Create.self, Change.self, Delete.self, restore, Recover.self,
@@ -93,7 +94,8 @@ package enum NamespaceSubcommands {
         @OptionGroup var settings: Settings
         @Option(
             help: ArgumentHelp(
-                "Divide the keys among this many Raft groups. (default: 1)", valueName: "number"))
+                "The number of shards; choose 64 if it may outgrow a node. (default: 1)", valueName: "number")
+        )
         var shards: Int?
         @Option(
             help: ArgumentHelp(
@@ -121,7 +123,7 @@ package enum NamespaceSubcommands {
         @OptionGroup var settings: Settings
         @Option(
             help: ArgumentHelp(
-                "Divide it into a multiple of its shards. It needs the experimental shared groups.",
+                "Divide it into this many shards while it serves: a multiple of its current number.",
                 valueName: "number"))
         var shards: Int?
         @Option(
