@@ -4,7 +4,10 @@
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 is_ready() { [ "$(status "$(url "$1")/readyz")" = 200 ]; }
-is_balanced() { get "$(url 1)/placement" | jq -e '.moves == [] and all(.nodes[]; .replicas >= 10)' >/dev/null; }
+is_balanced() {
+    get "$(url 1)/placement" | jq -e '.moves == [] and all(.nodes[]; .replicas == 1)' >/dev/null &&
+        get "$(url 1)/ns/s" | jq -e '.groups | group_by(.group) | length == 4 and all(length >= 10)' >/dev/null
+}
 count() { get "$(url 1)/ns/s/kv?count" | jq .count; }
 batch=0
 fill() { # imports keys of 1 KiB until a node stays full
@@ -29,7 +32,7 @@ for i in $(seq 4 12); do
     within 30 is_ready "$i"
 done
 joined=$SECONDS
-check "the replicas spread over twelve" within 400 is_balanced
+check "the shards spread over twelve" within 400 is_balanced
 say "that took $((SECONDS - joined)) s"
 same "no key is lost" "$small" "$(count)"
 fill

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A host joins a restored cluster with TLS and authentication, takes replicas of a sharded namespace, and is drained.
+# A host joins a restored cluster with TLS and authentication, takes its share of four groups, and is drained.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 certs=$WORK/certs
@@ -15,10 +15,12 @@ up_all() {
 parley() { "$PARLEY_BIN" "$@" --endpoints "$(url 1)"; }
 root() { curl -s -m 15 -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$@"; }
 hosts() { root "$(url 1)/placement" | jq -e "(.moves | length) == 0 and any(.nodes[]; .name == \"n4\" and .replicas == $1)" >/dev/null; }
+is_packed() { root "$(url 1)/ns/s" | jq -e '[.groups[].group] | unique | length == 1' >/dev/null; }
 count() { root "$(url 4)/ns/s/kv?count" | jq .count; }
 
 up_all
 parley ns create s --shards 4 >/dev/null
+for name in a b c; do parley ns create "$name" >/dev/null; done
 for n in $(seq 12); do parley put --ns s "k$n" x >/dev/null; done
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
 export PARLEY_AUTH_TOKEN
@@ -30,6 +32,7 @@ for i in $NODES; do
     "$PARLEY_BIN" restore "$WORK/all.parley" --name "n$i" --data-dir "$WORK/n$i" --cluster "$(cluster)" --cluster-name second >/dev/null
 done
 up_all --cluster-name second
+check "the restored shards are packed into one group" within 60 is_packed
 
 "$PARLEY_BIN" serve --name n4 --listen "127.0.0.1:$((PORT + 3))" --data-dir "$WORK/n4" --join "$(url 1)" --as host \
     --tls-cert "$certs/n4.crt" --tls-key "$certs/n4.key" --tls-ca "$certs/ca.crt" </dev/null >>"$WORK/n4.log" 2>&1 &

@@ -13,12 +13,21 @@ start_empty() { end_all; rm -rf "${WORK:?}"/n1/*; start 1; wait_ready; }
 take_free_space() { cat /dev/zero >>"$WORK/n1/filler" 2>/dev/null || true; }
 
 start_empty
+for i in $(seq 48); do
+    create "t$i" 1
+    get -X PATCH "$(url 1)/ns/t$i/compaction?max_bytes=1048576" >/dev/null
+done
+rejected=0
+for _ in $(seq 37); do rejected=$((rejected + $(load '/ns/t[1-48]/kv/k' 2))); done
+same "48 groups accept more overwrites than the volume holds" 0 "$rejected"
+
+start_empty
 create carts 48
 create orders 1
 get -X PATCH "$(url 1)/ns/carts/compaction?max_bytes=1048576" >/dev/null
 rejected=0
 for _ in $(seq 35); do rejected=$((rejected + $(load /ns/carts/kv/k 100))); done
-same "48 shards accept more overwrites than the volume holds" 0 "$rejected"
+same "so do 48 shards in one group" 0 "$rejected"
 same "a tenant fills the disk" storage_full "$(fill /ns/carts)"
 check "default still accepts writes" writes
 check "and so does another tenant" writes /ns/orders

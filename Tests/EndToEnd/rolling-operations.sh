@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Five nodes with shards, TLS and users lose no acknowledged write and no renewed lock while an operator, who waits only
 # for /readyz, replaces every disk and restarts every node (RUNS=replace), or upgrades the previous release (RUNS=upgrade).
-# SHARDS, LOCKS, LOCK_TTL (seconds), WRITERS and READY_TIMEOUT (seconds) set the size. OLD_BIN is the previous release.
+# SHARDS, NAMESPACES, LOCKS, LOCK_TTL (seconds), WRITERS and READY_TIMEOUT (seconds) set the size. OLD_BIN is the previous release.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
@@ -9,6 +9,8 @@
 # shellcheck source=Tests/EndToEnd/releases-lib.sh
 . "$(dirname "$0")/releases-lib.sh"
 : "${RUNS:=replace upgrade}" "${SHARDS:=48}" "${LOCKS:=1000}" "${LOCK_TTL:=15}" "${WRITERS:=8}" "${READY_TIMEOUT:=180}"
+# The shards share one group. These give each node many more to catch up before it is ready.
+: "${NAMESPACES:=$((SHARDS / 2))}"
 NODES="1 2 3 4 5"
 etcd_port=$((PORT + 10))
 consul_port=$((PORT + 20))
@@ -20,8 +22,9 @@ start_node() {
 }
 satisfies() { get --oauth2-bearer "$(<"$WORK/root.token")" "$(url 1)$1" | jq -e "$2" >/dev/null; } # satisfies PATH FILTER
 all_groups() { # all_groups FILTER: about each group's /cluster
-    local shard
+    local shard other
     satisfies /cluster "$1" || return
+    for ((other = 0; other < NAMESPACES; other++)); do satisfies "/ns/other$other/cluster" "$1" || return; done
     for ((shard = 0; shard < SHARDS; shard++)); do satisfies "/ns/load/shards/$shard/cluster" "$1" || return; done
 }
 is_ready() { [ "$(status "$(url "$1")/readyz")" = 200 ]; }
@@ -34,7 +37,8 @@ start_cluster_and_load() {
     wait_ready
     enable_authentication >/dev/null
     admin ns create load --shards "$SHARDS" --timeout 60s >/dev/null
-    within "$READY_TIMEOUT" satisfies /ns/load '.state == "ready"'
+    for ((i = 0; i < NAMESPACES; i++)); do admin ns create "other$i" --timeout 60s >/dev/null; done
+    within "$READY_TIMEOUT" satisfies /ns 'all(.items[]; .state == "ready")'
     grant app read,write=kv acquire=leases acquire=locks read,write=load/kv acquire=load/locks
     python3 "$(dirname "$0")/rolling_load.py" --nodes 5 --native-port "$PORT" --etcd-port "$etcd_port" \
         --consul-port "$consul_port" --ca "$PARLEY_CA" --token-file "$WORK/app.token" --locks "$LOCKS" \
@@ -62,6 +66,8 @@ roll() { # roll replace|restart|upgrade
 
 figure() { jq "$1" "$WORK/figures.json"; }
 verify() { # verify RUN
+    check "$1: the shards share one group" \
+        within "$READY_TIMEOUT" satisfies /ns/load '.state == "ready" and ([.groups[].group] | unique | length) == 1'
     check "$1: every group has the newest level and tolerates a failure" \
         within 60 all_groups ".level == $NEWEST_LEVEL and .fault_tolerance >= 1"
     # A lock whose renewals had no effect must have time to expire.

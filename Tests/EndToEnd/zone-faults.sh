@@ -22,6 +22,8 @@ for i in $(seq 4 12); do restart "$i"; done
 parley placement set --repair-after 5s >/dev/null
 sleep 3
 parley ns create s --shards 4 --depth 1 >/dev/null
+# Only nodes with replicas count towards the third that stops repairs, and after the drain `s` needs only nine.
+for i in 1 2 3 4; do parley ns create "other$i" >/dev/null; done
 # The observers use n12, which is drained, so that it relays everything. Its zone never fails.
 parley members drain n12 >/dev/null
 S=$(url 12)/ns/s

@@ -12,13 +12,13 @@ from pathlib import Path
 from cluster import Cluster
 
 PERCENT = 15
-# With shards, the threads of all three nodes are busy. They must leave CPU time for each other and the client.
-SHARDED_PERCENT = 6
+# With several groups, the threads of all three nodes are busy. They must leave CPU time for each other and the client.
+GROUPS_PERCENT = 6
 # A request waits for the quota of several threads in turn, so it takes this many to keep them all busy.
 CONNECTIONS = 500
 WATCHERS = 3000
 SECONDS = 3
-WORKLOADS = {"get": ("get", False, 0), "watch": ("watch", False, 0), "put-tls": ("put", True, 0), "put-8-shards": ("put", False, 8)}
+WORKLOADS = {"get": ("get", False, 0), "watch": ("watch", False, 0), "put-tls": ("put", True, 0), "put-8-groups": ("put", False, 8)}
 
 
 def load(cluster, operation, endpoints, seconds):
@@ -30,24 +30,27 @@ def load(cluster, operation, endpoints, seconds):
         row = json.loads(Path(directory, "report.json").read_text())["results"][0]
         return row["per_second"]["median"], row["server_cpu_us"]["median"]
     options = ["--connections", str(CONNECTIONS), "--keys", "1000", "--warm-up", "1s", "--pids", ",".join(str(node.pid) for node in cluster.nodes)]
-    options += ["--no-load"] * cluster.is_capped
+    options += ["--routing", "off"] + ["--no-load"] * cluster.is_capped
     result = json.loads(cluster.parley("bench", operation, "--endpoints", endpoints, "--duration", f"{seconds}s", "--json", *options).stdout)
     return result["requests_per_second"], result["server_cpu_us_per_request"]
 
 
 def measure(workload, threads):
-    operation, has_tls, shards = WORKLOADS[workload]
+    operation, has_tls, groups = WORKLOADS[workload]
     os.environ["PARLEY_THREADS"] = str(threads)
     with Cluster(memory_mib=2048, has_tls=has_tls) as cluster:
         cluster.start()
         leader = int(cluster.client.require("GET", "/leader")["name"][1:])
         endpoints = cluster.url(cluster.native[leader])
-        if shards:
-            cluster.parley("ns", "create", "bench", "--shards", str(shards)).check_returncode()
-            endpoints = ",".join(f"{cluster.url(port)}/ns/bench" for port in cluster.native)
+        if groups:
+            # The shards of one namespace would share a group, and so a thread.
+            names = [f"bench{number}" for number in range(groups)]
+            for name in names:
+                cluster.parley("ns", "create", name).check_returncode()
+            endpoints = ",".join(f"{cluster.url(port)}/ns/{name}" for name in names for port in cluster.native)
         # This starts the threads that a node creates on demand.
         load(cluster, operation, endpoints, 0.5)
-        cluster.cap_threads(SHARDED_PERCENT if shards else PERCENT)
+        cluster.cap_threads(GROUPS_PERCENT if groups else PERCENT)
         return load(cluster, operation, endpoints, SECONDS)
 
 

@@ -6,7 +6,7 @@ has_moves() { [ "$(get "$(url 1)/placement" | jq '.moves | length')" = "$1" ]; }
 
 start_all
 wait_ready
-get -X PUT "$(url 1)/ns/s" --json '{"shards":4}' >/dev/null
+get -X PUT "$(url 1)/ns/s[1-4]" --json '{"shards":2}' >/dev/null
 get -X PATCH "$(url 1)/placement" --json '{"paused":true}' >/dev/null
 start 4 --join "$(url 1)" --as host
 NODES=4 wait_ready

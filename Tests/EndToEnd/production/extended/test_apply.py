@@ -16,7 +16,7 @@ from fixture.waiting import TIMEOUT_SECONDS, wait_until
 
 # Enough for each node to have started all its threads before a test adds a namespace.
 SHARDS = 8
-pytestmark = pytest.mark.cluster(shards=SHARDS)
+pytestmark = pytest.mark.cluster(shards=SHARDS, namespaces=6)
 
 Document = dict[str, Any]
 NO_CHANGES = "no changes\n"

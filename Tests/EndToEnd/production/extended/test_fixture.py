@@ -18,7 +18,7 @@ FAILURES = {
     "namespace_left": [r"descriptors \(file\): n1", "disk: n1"],
     "connection_left": ["client connections: n1 has 1 left"],
     "values_left": ["memory: n1"],
-    "undeclared_restart": ["election: n1 .* default", r"election: n1 .* sharded\.1"],
+    "undeclared_restart": ["election: n1 .* default", r"election: n1 .* sharded@\d+"],
     "warning_before_fault": [r"error: n1 logged: .*n1\.crt"],
     "exit_after_fault": ["exit: n1 exited with -9"],
     "failed_start": ["n1 has exited"],

@@ -16,8 +16,8 @@ LISTED_KEYS = 10_000
 LARGE_VALUE = bytes(256 << 10)
 
 
-# With fewer shards, the new replica may start an event loop, whose descriptors stay open.
-@pytest.mark.cluster(hosts=1, shards=12)
+# With fewer groups, the new replica may start an event loop, whose descriptors stay open.
+@pytest.mark.cluster(hosts=1, shards=12, namespaces=11)
 def test_relayed_writes_follow_the_leader(cluster):
     cluster.create_namespace("led", nodes=[node.name for node in cluster.voters])
     relay = cluster.client(cluster.hosts[0], ADMIN)
@@ -29,7 +29,7 @@ def test_relayed_writes_follow_the_leader(cluster):
     cluster.delete_namespace("led")
 
 
-@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+@pytest.mark.cluster(voters=1, hosts=0, shards=4, namespaces=3)
 def test_download_in_ranges_outlasts_newer_snapshots(cluster):
     admin = cluster.client(user=ADMIN)
     snapshot = admin.post("/snapshots").json()["id"]
@@ -43,7 +43,7 @@ def test_download_in_ranges_outlasts_newer_snapshots(cluster):
     assert start + admin.stream("GET", path, headers={"Range": "bytes=100-"}).read() == whole
 
 
-@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+@pytest.mark.cluster(voters=1, hosts=0, shards=4, namespaces=3)
 def test_sync_metric_covers_shards(cluster):
     admin = cluster.client(user=ADMIN)
 
@@ -56,7 +56,7 @@ def test_sync_metric_covers_shards(cluster):
     wait_until("the syncs are counted", lambda: syncs() - before >= WRITES)
 
 
-@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+@pytest.mark.cluster(voters=1, hosts=0, shards=4, namespaces=3)
 def test_doctor_names_the_shard_of_large_values_but_not_their_key(cluster, checks):
     checks.keep_data()
     admin = cluster.client(user=ADMIN)
@@ -71,7 +71,7 @@ def test_doctor_names_the_shard_of_large_values_but_not_their_key(cluster, check
     assert "secret" not in text
 
 
-@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+@pytest.mark.cluster(voters=1, hosts=0, shards=4, namespaces=3)
 def test_overload_metrics_of_a_namespace_cover_all_threads(cluster, checks):
     checks.keep_data()
     cluster.declare_fault()
@@ -101,25 +101,37 @@ def shards(cluster):
     return json.loads(run(cluster, "ns", "show", SHARDED))["groups"]
 
 
-@pytest.mark.cluster(hosts=1, zones=4, shards=8)
+def all_shards(cluster):
+    """Also has the namespaces without shards."""
+    admin = cluster.client(user=ADMIN)
+    items = admin.get("/ns?health").json()["items"]
+    admin.close()
+    return [shard for item in items for shard in item.get("groups", [item])]
+
+
+@pytest.mark.cluster(hosts=1, zones=4, shards=8, namespaces=7)
 def test_leaders_follow_their_zone_and_spread_without_one(cluster, checks):
     def leaders():
-        return {shard.get("leader") for shard in shards(cluster)}
+        return {shard.get("leader") for shard in all_shards(cluster)}
+
+    def set_leader_zone(zone):
+        for name in (SHARDED, *cluster.namespaces):
+            run(cluster, "ns", "set", name, "--leader-zone", zone)
 
     checks.allow_moves()
     cluster.declare_fault()
     with pytest.raises(ChildProcessError, match="they are in zone1, zone2, zone3"):
         run(cluster, "ns", "set", "default", "--leader-zone=zone4")
-    run(cluster, "ns", "set", SHARDED, "--leader-zone=zone4")
+    set_leader_zone("zone4")
     wait_until("the zone leads all shards", lambda: leaders() == {"n4"})
     for number in (2, 3):
         run(cluster, "ns", "set", "default", f"--leader-zone=zone{number}")
         cluster.wait_until_available(cluster.voters[number - 1], "/leader?here")
-    run(cluster, "ns", "set", SHARDED, "--leader-zone", "")
+    set_leader_zone("")
     wait_until("all nodes lead", lambda: leaders() == cluster.member_names())
 
 
-@pytest.mark.cluster(hosts=1, shards=4)
+@pytest.mark.cluster(hosts=1, shards=4, namespaces=3)
 @pytest.mark.parametrize("is_paused", [False, True])
 def test_dead_host_is_removed_and_joins_again(cluster, checks, is_paused):
     host = cluster.hosts[0]
@@ -137,7 +149,7 @@ def test_dead_host_is_removed_and_joins_again(cluster, checks, is_paused):
         options = [option for option in cluster.options(host) if not option.startswith(("--join", "--as"))]
         with mock.patch.object(cluster, "options", return_value=options):
             cluster.start_nodes(host)
-    wait_until("it has replicas", lambda: any(host.name in s["nodes"] and not s["joining"] for s in shards(cluster)))
+    wait_until("it has replicas", lambda: any(host.name in s["nodes"] and not s["joining"] for s in all_shards(cluster)))
     cluster.wait_until_available(host, "/readyz")
 
 
@@ -197,7 +209,7 @@ def test_shards_show_their_health(cluster):
     wait_until("it is unavailable", lambda: availability() == "unavailable")
 
 
-@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+@pytest.mark.cluster(voters=1, hosts=0, shards=4, namespaces=3)
 def test_findings_and_metrics_cover_namespaces(cluster):
     admin = cluster.client(user=ADMIN)
 
@@ -217,7 +229,7 @@ def test_findings_and_metrics_cover_namespaces(cluster):
     watch.close()
 
 
-@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+@pytest.mark.cluster(voters=1, hosts=0, shards=4, namespaces=3)
 def test_console_history_covers_shards(cluster):
     admin = cluster.client(user=ADMIN)
 
@@ -230,7 +242,7 @@ def test_console_history_covers_shards(cluster):
     wait_until("the history has the keys and the writes", is_shown)
 
 
-@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+@pytest.mark.cluster(voters=1, hosts=0, shards=4, namespaces=3)
 def test_new_shard_count_repeats_no_fencing_token(cluster, tmp_path):
     admin = cluster.client(user=ADMIN)
     cluster.create_namespace("carts", shards=2)

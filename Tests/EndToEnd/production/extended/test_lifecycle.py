@@ -36,7 +36,7 @@ def test_keys_survive_killing_all_nodes(cluster):
         assert cluster.client(node).get(path).json()["count"] == KEY_COUNT
 
 
-@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+@pytest.mark.cluster(voters=1, hosts=0, shards=4, namespaces=3)
 def test_deleted_namespace_returns_memory(cluster):
     cluster.create_namespace("large")
     admin = cluster.client(user=ADMIN)
@@ -45,7 +45,7 @@ def test_deleted_namespace_returns_memory(cluster):
     cluster.delete_namespace("large")
 
 
-@pytest.mark.cluster(hosts=0, shards=4)
+@pytest.mark.cluster(hosts=0, shards=4, namespaces=3)
 def test_deleted_namespace_returns_resources_on_all_replicas(cluster):
     cluster.create_namespace("replicated", shards=2)
     cluster.client(user=ADMIN).put("/ns/replicated/kv/key", b"1")

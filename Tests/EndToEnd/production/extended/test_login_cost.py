@@ -57,11 +57,12 @@ def test_logins_wake_and_delay_nothing(cluster, checks):
     admin.put(f"/ns/{SHARDED}/kv/probe", b"")
     admin.put("/kv/app/probe", b"")
     observers = [cluster.client(node, ADMIN) for node in cluster.nodes]
+    groups = {shard["group"] for shard in admin.get(f"/ns/{SHARDED}").json()["groups"]}
 
     def all_are_quiescent():
         pages = [client.get("/metrics").body.decode() for client in observers]
         counts = [int(re.search(r"^parley_namespace_replicas_quiescent (\d+)", page, re.MULTILINE)[1]) for page in pages]
-        return sum(counts) == 3 * cluster.settings.shards
+        return sum(counts) == 3 * len(groups)
 
     def log_in(user, count):
         client = cluster.client(user=None)

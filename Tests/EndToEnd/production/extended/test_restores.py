@@ -13,7 +13,7 @@ from fixture.client import StatusError
 from fixture.cluster import ADMIN
 from fixture.waiting import wait_until
 
-pytestmark = pytest.mark.cluster(hosts=0, shards=4)
+pytestmark = pytest.mark.cluster(hosts=0, shards=4, namespaces=3)
 ACQUIRE = "/ns/lost/locks/job/acquire?ttl=200s"
 # Incremental files follow every second.
 BACKUP_SECONDS = 3
@@ -65,8 +65,8 @@ def restore_from_file(cluster, file, is_deleted):
     run(cluster, "ns", "restore", "lost", f"--from={file}", "--confirm=lost")
 
 
-# A node's first 48 shards start the threads of its pools, whose memory stays.
-@pytest.mark.cluster(hosts=0, shards=48, sync_delay_ms=0)
+# A restore gives each shard a group. A node's first 48 groups start the threads of its pools, whose memory stays.
+@pytest.mark.cluster(hosts=0, shards=48, namespaces=47, sync_delay_ms=0)
 @pytest.mark.parametrize("is_deleted", [False, True])
 @pytest.mark.parametrize("shards", [1, 48])
 def test_many_long_locks_are_not_granted_again(cluster, tmp_path, shards, is_deleted):
@@ -126,7 +126,7 @@ def test_lock_of_a_node_that_missed_the_deletion_is_not_granted_again(cluster, t
     cluster.delete_namespace("lost")
 
 
-@pytest.mark.cluster(hosts=3, shards=12)
+@pytest.mark.cluster(hosts=3, shards=12, namespaces=10)
 @pytest.mark.parametrize("is_late", [False, True])
 def test_lagging_replica_does_not_hide_a_lock(cluster, tmp_path, is_late):
     admin = cluster.client(user=ADMIN)
@@ -170,7 +170,7 @@ def test_download_does_not_block_a_restore(cluster, tmp_path):
     cluster.delete_namespace("lost")
 
 
-@pytest.mark.cluster(hosts=0, shards=4, port_namespace="lost")
+@pytest.mark.cluster(hosts=0, shards=4, namespaces=3, port_namespace="lost")
 def test_deleted_locks_of_ports_survive_a_restart(cluster, tmp_path):
     def lock_with_etcd():
         etcd = cluster.client(user=ADMIN, api="etcd")

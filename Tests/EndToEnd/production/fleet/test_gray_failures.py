@@ -14,10 +14,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from fixture import programs
 from fixture.client import StatusError
-from fixture.cluster import ADMIN, SHARDED
+from fixture.cluster import ADMIN, SHARDED, USER
 from fixture.node import APIS
+from fixture.waiting import wait_until
 
-pytestmark = pytest.mark.cluster(hosts=6, shards=48, isolated=True, election_timeout=None)
+pytestmark = pytest.mark.cluster(hosts=6, shards=48, namespaces=24, isolated=True, election_timeout=None)
 NORMAL_SECONDS = 8
 # Longer than the TTL of the locks.
 CHECKED_SECONDS = 12
@@ -108,6 +109,22 @@ def hold_lock(client, name, namespace, done):
     raise AssertionError(f"the hold in '{namespace}' at {name} has ended")
 
 
+def led_and_followed(cluster, node):
+    """Returns the paths of a namespace that the node leads, and of one in which it follows."""
+    admin = cluster.client(user=ADMIN)
+    paths = {}
+
+    def has_both():
+        paths.clear()
+        for item in admin.get("/ns?health").json()["items"]:
+            if node.name in item["nodes"] and "leader" in item:
+                paths[item["leader"] == node.name] = f"/ns/{item['name']}"
+        return paths.keys() == {True, False}
+
+    wait_until(f"{node.name} leads and follows", has_both)
+    return paths.values()
+
+
 def p99(results):
     return statistics.quantiles([duration for _, duration, _ in results], n=100)[-1]
 
@@ -115,7 +132,7 @@ def p99(results):
 @pytest.mark.parametrize("role", ["voter", "host"])
 @pytest.mark.parametrize("fault", FAULTS)
 def test_healthy_nodes_keep_serving(cluster, checks, fault, role):
-    """Every node leads some shards and follows in others. The voter leads `default`, or is cut from its leader."""
+    """The victim leads one namespace and follows in another. The voter leads `default`, or is cut from its leader."""
     inject, detection_seconds, codes = FAULTS[fault]
     checks.keep_data()
     cluster.declare_fault()
@@ -123,14 +140,15 @@ def test_healthy_nodes_keep_serving(cluster, checks, fault, role):
     voter = next(node for node in cluster.voters if (node is leader) != ("link_cut" in codes))
     victim = voter if role == "voter" else cluster.hosts[0]
     healthy = [node for node in cluster.nodes if node is not victim]
-    clients = list(itertools.product(healthy, NAMESPACES))
+    clients = [*itertools.product(healthy, NAMESPACES), *zip(healthy, itertools.cycle(led_and_followed(cluster, victim)))]
     done = threading.Event()
     with ThreadPoolExecutor(2 * len(clients)) as pool:
         holds = [pool.submit(hold_lock, cluster.client(node, ADMIN), node.name, path, done) for node, path in clients]
         loads = []
         for node, path in clients:
             api = "native" if path else APIS[healthy.index(node) % len(APIS)]
-            loads.append(pool.submit(access_keys, cluster.client(node, api=api), node.name, api, path, done))
+            user = USER if path in NAMESPACES else ADMIN
+            loads.append(pool.submit(access_keys, cluster.client(node, user, api), node.name, api, path, done))
         try:
             time.sleep(NORMAL_SECONDS)
             normal_end = time.monotonic() - 1

@@ -1,4 +1,4 @@
-"""Fills each Raft group's request outcomes and idempotency records. The soak's own load would need days for that."""
+"""Fills each shard's request outcomes and idempotency records. The soak's own load would need days for that."""
 
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -38,7 +38,7 @@ class Filler:
         self._clients = [cluster.client(cluster.nodes[index % len(cluster.nodes)], ADMIN) for index in range(CONNECTIONS)]
 
     def write(self, *, has_keys=True):
-        """Writes each key once, and returns the path of one request's outcome for each group."""
+        """Writes each key once, and returns the path of one request's outcome for each shard."""
 
         def write_part(index):
             return [self._put(self._clients[index], number, has_keys) for number in range(index, KEYS, CONNECTIONS)]

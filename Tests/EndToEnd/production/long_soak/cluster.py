@@ -88,7 +88,7 @@ class SoakCluster(Cluster):
         return self.parley(*arguments, "--endpoints=" + ",".join(map(self.url, self.voters)))
 
     def get_from_groups(self, route):
-        """Returns each Raft group's response by its path."""
+        """Returns each shard's response by its path."""
         prefixes = ["", f"/ns/{APPS}"]
         for name in (SHARDED, RESTORED):
             prefixes += [f"/ns/{name}/shards/{shard}" for shard in range(SHARD_COUNTS[name])]
