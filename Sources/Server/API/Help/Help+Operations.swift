@@ -63,7 +63,7 @@ extension Help {
             """
             curl -X PUT $P/ns/orders                          a separate store, with its own Raft group
             curl -X PUT $P/ns/orders/kv/cart/7 -d full        any route for data works there, on any node
-            curl -X PUT $P/ns/carts --json '{"shards":4,"depth":1}'            one keyspace in four groups
+            curl -X PUT $P/ns/carts --json '{"shards":64,"depth":1}'           one keyspace that can spread
             curl "$P/ns?pretty"                               the namespaces and their nodes
             curl "$P/placement?pretty"                        each node's replicas, and the moves in flight
             curl -X PATCH $P/ns/orders --json '{"replicas":3}'                 or "nodes", to pin it

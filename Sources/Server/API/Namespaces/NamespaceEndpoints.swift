@@ -79,7 +79,7 @@ extension RouteEntry {
     /// Returns nil unless the body has shards or a depth.
     private static func division(_ body: AuthRequestBody, of name: String) throws(Problem) -> DivideNamespace?
     {
-        guard let sharding = try sharding(body, isUpdate: false) else { return nil }
+        guard let sharding = try sharding(body) else { return nil }
         guard Namespace.split(name).shard == nil else {
             throw Problem.invalid("shards", "applies to a whole namespace, not to one shard")
         }
@@ -102,7 +102,7 @@ extension RouteEntry {
         action.isUpdate = isUpdate
         action.maxBytes = try maxBytes(body.json["max_bytes"], of: action.name)
         action.leaderZone = try leaderZone(body, of: action.name)
-        action.sharding = try sharding(body, isUpdate: isUpdate)
+        action.sharding = try sharding(body)
         action.replicaCount = try replicaCount(body.json["replicas"])
         action.nodes = try pinnedNodes(body)
         if body.json["pinned"] != nil, action.listsNodesOfAllShards { return action }
@@ -176,15 +176,9 @@ extension RouteEntry {
         json.endArray()
     }
 
-    static func sharding(_ body: AuthRequestBody, isUpdate: Bool) throws(Problem) -> Sharding? {
+    static func sharding(_ body: AuthRequestBody) throws(Problem) -> Sharding? {
         func number(_ name: String, in range: ClosedRange<Int>) throws(Problem) -> Int? {
             guard let value = body.json[name] else { return nil }
-            guard !isUpdate else {
-                throw Problem.invalid(
-                    name,
-                    "can't be changed: export the keys, delete the namespace, create it again under the "
-                        + "same name, and import them")
-            }
             guard let number = value.integer.map({ Int($0) }), range.contains(number) else {
                 throw Problem.invalid(name, "must be from \(range.lowerBound) to \(range.upperBound)")
             }
@@ -227,7 +221,7 @@ extension HTTPAPI {
                 .alreadyExists,
                 """
                 the namespace '\(name)' exists with other settings: change them with PATCH or parley \
-                ns set; its shards can't be changed
+                ns set
                 """
             )
         case .notReady(let name):

@@ -187,7 +187,7 @@ extension RouteEntry {
         -> RestoreJob
     {
         var settings: Namespace = Namespace()
-        settings.sharding = try sharding(body, isUpdate: false) ?? Sharding()
+        settings.sharding = try sharding(body) ?? Sharding()
         settings.replicaCount = try replicaCount(body.json["replicas"]) ?? 0
         settings.maxBytes = try maxBytes(body.json["max_bytes"], of: Namespace.split(target).namespace) ?? 0
         let count: Int = settings.sharding.count

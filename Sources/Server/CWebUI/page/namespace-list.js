@@ -58,7 +58,7 @@ const namespaces = new List({
     create: () =>
         actionButton("Create namespace", {
             title: "New namespace",
-            text: "The number of shards cannot be changed later.",
+            text: "Choose 64 shards if it may outgrow a node. Tasks and services need a single shard.",
             fields: [
                 field("Name", "name", { required: true }),
                 field("Replicas (1, 3 or 5)", "replicas", { type: "number", placeholder: "automatic" }),
