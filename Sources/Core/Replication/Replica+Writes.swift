@@ -32,8 +32,8 @@ struct PendingWrites: Sendable {
         var expiry: Instant { isInNoLog ? min(deadline, leaderDeadline) : deadline }
     }
 
-    /// The pending writes by ``RequestID/scoped(to:)``, which also names them between the nodes. Dictionary order is random, so sort the keys wherever the order
-    /// affects the output.
+    /// The pending writes by ``RequestID/scoped(to:)``, which also names them between the nodes. Dictionary
+    /// order is random, so sort the keys wherever the order affects the output.
     private(set) var byRequest: [RequestID: Pending] = [:]
     private(set) var bytes = 0
     /// The number of pending writes that the node itself issued, rather than a client.

@@ -118,7 +118,8 @@ struct Planner {
             let shards: Int = current.body["shards"]?.integer ?? 1
             let depth: String = current.body["depth"]?.text.map { " and depth: \($0)" } ?? ""
             throw resource.failure(
-                "it has shards: \(shards)\(depth), which cannot be changed", field: "shards")
+                "it has shards: \(shards)\(depth), which only parley ns set --shards can change",
+                field: "shards")
         }
         try cluster.awaitCreation(of: id)
         let new: Tree = resource.settings

@@ -205,7 +205,7 @@ def test_bad_input_changes_nothing(operator: Operator) -> None:
         "users: {u: {roles: [absent]}}": ":3: user u: the role absent does not exist",
         "users: {root: {}}": ":3: user root: this would remove your own access",
         "namespace: absent": ":3: there is no namespace 'absent'",
-        f"namespace: {{name: {SHARDED}}}": f"it has shards: {SHARDS}, which cannot be changed",
+        f"namespace: {{name: {SHARDED}}}": f"it has shards: {SHARDS}, which only parley ns set",
         json.dumps({"namespace": SHARDED, "schedules": {"s": SCHEDULE}}): "need a namespace without shards",
         json.dumps({"keys": {f"k{index}": "v" for index in range(128)}}): "one transaction of at most 127",
         "queues: {q: {max_length: no}}": ":3: 'max_length' must be a whole number",
