@@ -34,6 +34,25 @@ private struct Divided {
         return router.quickRoute(request(method, target)) ?? router.route(request(method, target))
     }
 
+    /// Returns the steps of the search for a lease, given the time of its grant in each shard that has it.
+    func search(_ method: HTTP.Method, _ target: String, in name: String, grants: [Int: Int64]) -> [String] {
+        guard case .merged(let search) = route(method, target, in: name) else { return [] }
+        var steps: [String] = []
+        while let step = search.next() {
+            if case .respond(let response) = step { return steps + ["\(response.status)"] }
+            if case .forward(_, let shard) = step { return steps + ["forward \(shard)"] }
+            guard case .request(let sent, let shard) = step else { continue }
+            steps.append("\(sent.method == method ? "ask" : "renew") \(shard)")
+            let grant: String? = grants[shard].map {
+                #"{"granted_at":"\#(WallTime(milliseconds: $0).rfc3339)"}"#
+            }
+            search.receive(
+                head: Response(status: grant == nil ? 404 : 200),
+                body: Array((grant ?? #"{"code":"lease_not_found"}"#).utf8), isLast: true, from: shard)
+        }
+        return steps
+    }
+
     /// Returns the queries that the shards get; none if the request is not merged.
     func queries(for target: String) -> [String] {
         guard case .merged(let merger) = route(.get, target) else { return [] }
@@ -71,6 +90,11 @@ private struct Divided {
                 } else { nil }
             #expect(routed == (addressed == shard || addressed == shard % 2 ? shard : nil))
         }
+    }
+
+    @Test(arguments: ["l-5.1", "web"]) func `a hold finds its lease under the parent's name`(id: String) {
+        let steps: [String] = Divided().search(.get, "/leases/\(id)/hold", in: "s.1", grants: [3: 0])
+        #expect(steps == ["renew 1", "renew 3", "forward 3"])
     }
 
     @Test func `a lease is searched among the children, and then remembered`() {

@@ -102,6 +102,9 @@ final class MergedRequest: RelayedWork {
             (calls[shard], unacknowledged[shard]) = (call, 0)
             call.start { [self] in receive($0, from: shard) }
             return true
+        case .forward(let request, let shard):
+            end()
+            service.forward(request, to: shards[shard], on: writer.handle)
         case .respond(let response):
             end()
             service.respond(withFreshness(response), on: writer.handle)

@@ -310,6 +310,7 @@ final class NamespaceRouter: EnvironmentAccess {
                 select(index, of: sharding, for: pending)
                 serveOrPark(pending)
             case .merged(let merger):
+                record(pending.choice, on: pending.handle)
                 responder.admit(pending, .relaying(defersRenewals: false)) {
                     [relay] request in
                     relay.merge(merger, for: request, shards: shards, on: pending.handle)

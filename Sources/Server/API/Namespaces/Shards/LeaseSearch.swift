@@ -38,7 +38,7 @@ final class LeaseSearch: ShardMerger {
     private let candidates: [Int]
     private let context: MergeContext
     private let found: (Int) -> Void
-    /// A hold is a stream, which only its shard can serve. So the search renews the lease, and redirects.
+    /// A hold is a stream, which only its shard can serve. So the search renews the lease first.
     private let isHold: Bool
     private var responses: [Int: ShardResponse] = [:]
     private var sent: Int = 0
@@ -68,7 +68,7 @@ final class LeaseSearch: ShardMerger {
         let complete: [Int] = candidates[..<sent].filter { responses[$0]?.isComplete == true }
         if let shard = complete.first(where: { responses[$0]?.problem == nil }) {
             found(shard)
-            return isHold ? .respond(redirect(to: shard)) : response(of: shard)
+            return isHold ? .forward(request, shard: shard) : response(of: shard)
         }
         let failed: Int? = complete.first { responses[$0]?.lacksLease == false }
         if sent == 1, complete.isEmpty { return nil }
@@ -96,14 +96,6 @@ final class LeaseSearch: ShardMerger {
         var whole: HTTP.Response = response.head ?? HTTP.Response(status: 200)
         whole.body = response.body
         return .respond(whole)
-    }
-
-    private func redirect(to shard: Int) -> HTTP.Response {
-        let name: String = context.sharding.name(ofShard: shard, in: context.namespace)
-        let query: [UInt8] = request.query.isEmpty ? [] : [UInt8(ascii: "?")] + request.query
-        var response: HTTP.Response = HTTP.Response(status: 307)
-        response.addField("Location", "/ns/\(name)" + String(decoding: request.path + query, as: UTF8.self))
-        return response
     }
 }
 

@@ -8,6 +8,8 @@ import Watches
 package enum MergeStep {
     /// Send a request to a shard. A shard has at most one in flight.
     case request(HTTP.Request, shard: Int)
+    /// Leave the rest to one shard, whose response to this request goes to the client.
+    case forward(HTTP.Request, shard: Int)
     /// Send the whole response.
     case respond(HTTP.Response)
     /// Begin a streaming response, continue it, or end it.

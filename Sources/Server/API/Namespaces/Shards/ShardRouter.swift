@@ -144,7 +144,6 @@ package struct ShardRouter {
         // A client may choose an ID again in another shard, but a generated one is unique.
         if let known, lease.starts(with: "l-".utf8) { return .shard(known, request) }
         let isHold: Bool = entry.properties.holdsOpen
-        if isHold, let addressed { return .shard(addressed, request) }
         if let index = candidates.firstIndex(where: { $0 == known }) { candidates.swapAt(0, index) }
         let context: MergeContext = context(request, api.traits(of: request))
         return .merged(
