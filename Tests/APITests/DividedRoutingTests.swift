@@ -22,6 +22,8 @@ private struct Divided {
             },
             ShardLineage.Layout { $0.shards = [ShardID(3), ShardID(4)] },
         ]
+        lineage.layouts[0].endedAt = WallTime(milliseconds: 1_000)
+        lineage.layouts[1].endedAt = WallTime(milliseconds: 2_000)
         root.coordination.set(RowKey(.shardLineage, "s"), lineage)
     }
 
@@ -95,6 +97,18 @@ private struct Divided {
     @Test(arguments: ["l-5.1", "web"]) func `a hold finds its lease under the parent's name`(id: String) {
         let steps: [String] = Divided().search(.get, "/leases/\(id)/hold", in: "s.1", grants: [3: 0])
         #expect(steps == ["renew 1", "renew 3", "forward 3"])
+    }
+
+    @Test func `a chosen ID does not reach a lease that another shard has granted since`() {
+        let divided: Divided = Divided()
+        func steps(_ method: HTTP.Method, _ path: String, in name: String, _ grants: [Int: Int64]) -> String {
+            divided.search(method, "/leases/web" + path, in: name, grants: grants).joined(separator: ", ")
+        }
+        #expect(steps(.delete, "", in: "s.1", [3: 2_001]) == "ask 1, renew 3, 404")
+        #expect(steps(.post, "/renew", in: "s.1", [3: 2_001]) == "ask 1, ask 3, 404")
+        #expect(steps(.delete, "", in: "s.1", [3: 1_500]) == "ask 1, renew 3, forward 3")
+        #expect(steps(.post, "/renew", in: "s.1", [1: 3_000, 3: 1_500]) == "ask 1, 200")
+        #expect(steps(.delete, "", in: "s", [0: 1_500, 2: 500]) == "renew 0, renew 1, renew 2, forward 2")
     }
 
     @Test func `a lease is searched among the children, and then remembered`() {

@@ -1,4 +1,5 @@
 import HTTP
+import JSON
 import Primitives
 import Store
 
@@ -34,20 +35,27 @@ package final class LeaseLocations {
 /// Serves a request for a lease that a division may have put into any of several shards. It asks the most
 /// likely one, and then all others. The request has no effect in those that lack the lease.
 final class LeaseSearch: ShardMerger {
+    struct Candidate {
+        let shard: Int
+        /// Set if a lease that was granted later is another one, for which a client has chosen the same ID.
+        let grantedUntil: WallTime?
+    }
+
     private let request: HTTP.Request
-    private let candidates: [Int]
+    private let lease: String
+    private let candidates: [Candidate]
     private let context: MergeContext
     private let found: (Int) -> Void
-    /// A hold is a stream, which only its shard can serve. So the search renews the lease first.
     private let isHold: Bool
     private var responses: [Int: ShardResponse] = [:]
     private var sent: Int = 0
 
     init(
-        _ request: HTTP.Request, among candidates: [Int], isHold: Bool, _ context: MergeContext,
-        found: @escaping (Int) -> Void
+        _ request: HTTP.Request, for lease: String, among candidates: [Candidate], isHold: Bool,
+        _ context: MergeContext, found: @escaping (Int) -> Void
     ) {
         self.request = request
+        self.lease = lease
         self.candidates = candidates
         self.isHold = isHold
         self.context = context
@@ -58,6 +66,12 @@ final class LeaseSearch: ShardMerger {
 
     func receive(head: HTTP.Response?, body: [UInt8], isLast: Bool, from shard: Int) {
         responses[shard, default: ShardResponse()].append(head: head, body: body, isLast: isLast)
+        // Times in this format sort as text.
+        guard isLast, let limit = candidates.first(where: { $0.shard == shard })?.grantedUntil,
+            let granted = responses[shard]?.json?["granted_at"]?.string, granted > limit.rfc3339
+        else { return }
+        responses[shard] = nil
+        fail(HTTPAPI.problem(CoordinationRejection.leaseNotFound(lease)), from: shard)
     }
 
     func fail(_ problem: Problem, from shard: Int) {
@@ -65,27 +79,36 @@ final class LeaseSearch: ShardMerger {
     }
 
     func next() -> MergeStep? {
-        let complete: [Int] = candidates[..<sent].filter { responses[$0]?.isComplete == true }
-        if let shard = complete.first(where: { responses[$0]?.problem == nil }) {
-            found(shard)
-            return isHold ? .forward(request, shard: shard) : response(of: shard)
+        let complete: [Candidate] = candidates[..<sent].filter { responses[$0.shard]?.isComplete == true }
+        if let owner = complete.first(where: { responses[$0.shard]?.problem == nil }) {
+            found(owner.shard)
+            return renewsFirst(in: owner) ? .forward(request, shard: owner.shard) : response(of: owner.shard)
         }
-        let failed: Int? = complete.first { responses[$0]?.lacksLease == false }
+        let failed: Int? = complete.first { responses[$0.shard]?.lacksLease == false }?.shard
         if sent == 1, complete.isEmpty { return nil }
-        if sent < candidates.count, failed != candidates[0] {
+        if sent < candidates.count, failed != candidates[0].shard {
+            let next: Candidate = candidates[sent]
             sent += 1
-            return .request(probe, shard: candidates[sent - 1])
+            return .request(renewsFirst(in: next) ? renewal : context.request, shard: next.shard)
         }
-        return complete.count == sent ? response(of: failed ?? candidates[0]) : nil
+        return complete.count == sent ? response(of: failed ?? candidates[0].shard) : nil
     }
 
-    private var probe: HTTP.Request {
-        var probe: HTTP.Request = context.request
-        guard isHold else { return probe }
-        probe.method = .post
-        probe.path = probe.path.dropLast("hold".utf8.count) + Array("renew".utf8)
-        probe.query = []
-        return probe
+    /// A hold is a stream, which only its shard can serve. A revocation or a new TTL must not reach another
+    /// lease, whereas a renewal does no harm, and needs no further permission.
+    private func renewsFirst(in candidate: Candidate) -> Bool {
+        guard candidate.grantedUntil != nil, !isHold else { return isHold }
+        return request.method == .delete || (try? Query(parsing: request.query))?["ttl"] != nil
+    }
+
+    private var renewal: HTTP.Request {
+        var renewal: HTTP.Request = context.request.replacingFields([("idempotency-key", nil)])
+        renewal.method = .post
+        renewal.path = Array("/leases/".utf8)
+        PercentEncoding.encode(lease.utf8, into: &renewal.path)
+        renewal.path += "/renew".utf8
+        renewal.query = []
+        return renewal
     }
 
     private func response(of shard: Int) -> MergeStep {

@@ -142,12 +142,19 @@ package struct ShardRouter {
         let key: LeaseLocations.Key = LeaseLocations.Key(history: history, addressed: addressed, lease: lease)
         let known: Int? = leases?.shard(of: key)
         // A client may choose an ID again in another shard, but a generated one is unique.
-        if let known, lease.starts(with: "l-".utf8) { return .shard(known, request) }
-        let isHold: Bool = entry.properties.holdsOpen
-        if let index = candidates.firstIndex(where: { $0 == known }) { candidates.swapAt(0, index) }
+        let isGenerated: Bool = lease.starts(with: "l-".utf8)
+        if let known, isGenerated { return .shard(known, request) }
+        if addressed == nil, let known { candidates.swapAt(0, known) }
+        let searched: [LeaseSearch.Candidate] = candidates.map {
+            LeaseSearch.Candidate(
+                shard: $0, grantedUntil: isGenerated ? nil : lineage.separation(of: $0, fromIndex: addressed))
+        }
         let context: MergeContext = context(request, api.traits(of: request))
         return .merged(
-            LeaseSearch(request, among: candidates, isHold: isHold, context) { [leases] in
+            LeaseSearch(
+                request, for: String(decoding: lease, as: UTF8.self), among: searched,
+                isHold: entry.properties.holdsOpen, context
+            ) { [leases] in
                 leases?.record($0, of: key)
             })
     }

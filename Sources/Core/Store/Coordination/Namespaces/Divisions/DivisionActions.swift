@@ -145,6 +145,7 @@ package struct ReportDivision: NamespaceAction {
         let parents: [Namespace] = state.shards(of: name)
         var layout: ShardLineage.Layout = ShardLineage.Layout()
         layout.shards = parents.map(\.shardID)
+        layout.endedAt = state.lastTime
         if parents.count == 1 { (layout.history, layout.revision) = (history, revision) }
         var lineage: ShardLineage = state.lineage(of: parents)
         lineage.layouts.append(layout)

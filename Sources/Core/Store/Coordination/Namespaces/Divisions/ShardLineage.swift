@@ -9,11 +9,13 @@ package struct ShardLineage: FieldCodable, Equatable {
         /// The history and the last revision of a namespace without shards.
         package var history: HistoryID?
         package var revision: Revision = .zero
+        /// When the root group replaced it.
+        package var endedAt: WallTime = WallTime(milliseconds: 0)
 
         package init() {}
 
         package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-            try f.hidden(&shards, &history, &revision)
+            try f.hidden(&shards, &history, &revision, &endedAt)
         }
     }
 
@@ -34,6 +36,13 @@ package struct ShardLineage: FieldCodable, Equatable {
     /// Returns the shards that have what a client has ever found under `NAME.INDEX`, that index first.
     package func successors(ofIndex index: Int) -> [Int] {
         layouts.first { $0.shards.count > max(1, index) }.map { successors(of: index, in: $0) } ?? [index]
+    }
+
+    /// Returns until when the contents of a shard were found under `NAME.INDEX`, or with nil under `NAME`.
+    /// The result is nil for the shard that has this index now.
+    package func separation(of shard: Int, fromIndex index: Int?) -> WallTime? {
+        guard let index else { return unsharded?.endedAt }
+        return shard == index ? nil : layouts.last { shard % $0.shards.count == index }?.endedAt
     }
 
     /// Returns the indexes of the shards that a shard has become; none if it was not divided.
