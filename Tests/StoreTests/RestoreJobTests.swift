@@ -375,5 +375,13 @@ import Testing
         #expect(group.keyspace.mismatch(with: shards[0]) != nil)
         #expect(group.keyspace.mismatch(with: action("carts").job.shards[0]) != nil)
         #expect(group.keyspace.mismatch(with: action("probe", from: "carts.1").job.shards[0]) == nil)
+
+        // A backup from before a division may have no keys, but the queues of other shards.
+        for name in ["a", "b", "c", "d", "e", "f"] {
+            var state: Keyspace = group.keyspace
+            _ = state.coordination.createQueue(name, QueueSettings(), at: state.lastTime)
+            let belongs: Bool = shards[1].entry.sharding.shard(of: Array(name.utf8)) == 1
+            #expect((state.mismatch(with: shards[1]) == nil) == belongs)
+        }
     }
 }

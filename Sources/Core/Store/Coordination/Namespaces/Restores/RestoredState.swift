@@ -24,8 +24,18 @@ extension Keyspace {
                 return belongs
             }
         }
+        belongs = belongs && resourceNames.allSatisfy { sharding.shard(of: $0) == shard.index }
         return belongs
-            ? nil : "its keys do not belong to '\(shard.entry.name)': the shards or the depth differ"
+            ? nil : "its contents do not belong to '\(shard.entry.name)': the shards or the depth differ"
+    }
+
+    /// The names that select the shards of the locks, queues and the like.
+    private var resourceNames: [[UInt8]] {
+        let rows: [RowKey] = [RowKind.queue, .topic, .barrier, .participant].flatMap {
+            coordination.keys(RowKey($0))
+        }
+        return rows.map { Array($0.bytes.dropFirst().dropLast()) }
+            + coordination.keys(RowKey(.lock)).map { Array(LockID(of: $0).name.utf8) }
     }
 
     /// Turns the state of any store into the initial state of a namespace's group in a running cluster.
