@@ -76,6 +76,19 @@ private struct Cluster {
         #expect(root.lineage(of: cluster.entries).unsharded?.revision == Revision(41))
     }
 
+    @Test func `children go to the nodes that were requested for their parent`() throws {
+        var cluster: Cluster = try Cluster()
+        _ = cluster.begin(2)
+        try cluster.finish()
+        #expect(
+            cluster.root.run(PutNamespace { ($0.name, $0.isUpdate, $0.replicaCount) = ("s.1", true, 1) })
+                == nil)
+        let target: GroupID = try #require(cluster.entries[1].residence.target)
+        #expect(cluster.begin(4) == nil)
+        try cluster.finish()
+        #expect(cluster.entries.map(\.residence.target) == [nil, target, nil, target])
+    }
+
     @Test func `an obstacle changes nothing, even if it is gone when the step is repeated`() throws {
         var cluster: Cluster = try Cluster()
         cluster.group.apply(.act(GrantLease(LeaseSettings(id: "all", timeToLive: 10_000))))

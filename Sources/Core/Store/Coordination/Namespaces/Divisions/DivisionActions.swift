@@ -164,6 +164,7 @@ package struct ReportDivision: NamespaceAction {
             for child in plan.children(ofParent: index) {
                 entry.name = plan.sharding.name(ofShard: child, in: name)
                 entry.residence.shard = plan.childID(at: child)
+                entry.residence.target = parent.residence.target
                 state.set(entry)
             }
         }
