@@ -129,6 +129,28 @@ import Testing
         #expect(keyspace.replacedShards(keptBy: keyspace.carriers[0]).isEmpty)
     }
 
+    @Test mutating func `a restored shard is packed before all locks are reported, and gets them later`()
+        throws
+    {
+        let delay = longLock()
+        try restore("carts.2", shards: 1)
+        #expect(catalogue.run(InheritLocks(namespace: "carts", group: GroupID(22))) == nil)
+        for _ in 0..<2 { catalogue.settle("carts.2") }
+        let record = try #require(keyspace.deletedLocks().first)
+        var planner = ShardPlanner(
+            keyspace, groups: keyspace.groups(), shards: keyspace.shards(of: "carts"),
+            observed: ShardObservations())
+        #expect(record.isInherited && !planner.plan().isEmpty)
+
+        let move = MoveShard { ($0.name, $0.shard, $0.destination) = ("carts.2", ShardID(22), GroupID(20)) }
+        #expect(catalogue.run(move) == nil)
+        _ = catalogue.run(ReportDeletedLocks(delay, hasData: true, for: record, from: record.awaitedNodes[0]))
+        catalogue.settle("carts.2")
+        let moving = try #require(catalogue["carts.2"])
+        #expect(catalogue.run(EndShardMove(of: moving, hasArrived: true)) == nil)
+        #expect(catalogue["carts.2"]?.restored.lockDelay.longest == delay.longest)
+    }
+
     @Test mutating func `a carrier leaves with its last shard`() throws {
         try restore("carts.2", shards: 1)
         #expect(keyspace.carriers.map(\.group) == [GroupID(20)])

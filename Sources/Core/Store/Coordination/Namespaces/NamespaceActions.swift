@@ -315,7 +315,8 @@ package struct SettleNamespace: NamespaceAction {
         if namespace.version == version, namespace.settledVersion < version {
             let isNew = !namespace.isReady
             let wasRestoring: Bool = exchange(&namespace.isRestoring, with: false)
-            namespace.restored = RestoredGroup()
+            // A late report of locks may have reached the group after the seal, so the destination needs it.
+            if namespace.residence.destination == nil { namespace.restored = RestoredGroup() }
             (namespace.isReady, namespace.settledVersion) = (true, version)
             // The group removes the old replicas when it adopts the next version.
             if namespace.replicas.contains(where: \.isLeaving) { namespace.version += 1 }

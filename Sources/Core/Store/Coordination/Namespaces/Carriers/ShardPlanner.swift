@@ -61,10 +61,7 @@ package struct ShardPlanner {
     package mutating func plan() -> ShardPlan {
         for (name, members) in shards.sorted(by: { $0.key < $1.key }) where !observed.excluded.contains(name)
         {
-            // A late report of a predecessor's locks must find the shard in its group.
-            guard !members.contains(where: \.entry.isRestoring),
-                !state.deletedLocks(of: name).contains(where: \.isInherited)
-            else { continue }
+            guard !members.contains(where: \.entry.isRestoring) else { continue }
             for var pool in pools(of: members, carriers: carriers[name] ?? []) { plan(&pool, of: members) }
         }
         return planned
