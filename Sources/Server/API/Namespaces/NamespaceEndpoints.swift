@@ -80,7 +80,7 @@ extension RouteEntry {
     private static func division(_ body: AuthRequestBody, of name: String) throws(Problem) -> DivideNamespace?
     {
         guard let sharding = try sharding(body) else { return nil }
-        guard Namespace.split(name).shard == nil else {
+        guard Namespace.isValidName(name) else {
             throw Problem.invalid("shards", "applies to a whole namespace, not to one shard")
         }
         // A division can be refused after it has begun, and must then have changed nothing.
