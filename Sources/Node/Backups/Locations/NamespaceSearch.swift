@@ -19,7 +19,9 @@ struct NamespaceSearch {
         let histories: [BackupHistory] =
             name == Namespace.defaultName ? index.roots : try index.histories(of: [name, "\(name).0"])
         var plan: NamespacePlan = try plan(among: histories)
-        plan.openHistories = histories.filter { !$0.isClosed }.map(\.end)
+        // A namespace without shards gets no final marker when it is divided.
+        plan.openHistories = histories.filter { !$0.isClosed && !histories.contains(where: $0.wasDivided) }
+            .map(\.end)
         plan.ambiguity = ambiguity(of: plan, among: histories)
         let used: [HistoryID] = plan.stores.flatMap { [$0.history, $0.clusterHistory] }.compactMap(\.self)
         let isKnown: Bool = plan.stores.allSatisfy { $0.clusterHistory != nil }
