@@ -45,6 +45,32 @@ import Testing
         #expect(try bytes.split(separator: 10).map { try JSONValue(parsing: $0)["position"] } == [nil, nil])
     }
 
+    @Test(arguments: [true, false])
+    func `a merged watch follows a shard that moves, or else says goodbye`(isServed: Bool) throws {
+        let merger = try start(request(.get, "/watch"))
+        var head = HTTP.Response(status: 200)
+        head.setField("Parley-Revision", 1)
+        for shard in 0..<3 { merger.receive(head: head, body: [], isLast: false, from: shard) }
+        _ = output(of: merger)
+        let lines = #"{"revision":5,"events":[]}"# + "\n" + #"{"bye":"shutting_down"}"# + "\n"
+        merger.receive(head: nil, body: Array(lines.utf8), isLast: true, from: 1)
+        let query: [UInt8] =
+            if case .request(let resumed, shard: 1)? = merger.next() { resumed.query } else { [] }
+        #expect(String(decoding: query, as: UTF8.self) == "from=6")
+        guard isServed else {
+            merger.fail(Problem(.namespaceUnavailable), from: 1)
+            let bytes: [UInt8] = if case .end(let bytes)? = merger.next() { bytes } else { [] }
+            let last = try JSONValue(parsing: try #require(bytes.split(separator: 10).last))
+            #expect(last["bye"] != nil && last["position"]?.string?.hasSuffix("2.6.2") == true)
+            return
+        }
+        head.setField("Parley-Revision", 9)
+        merger.receive(head: head, body: [], isLast: false, from: 1)
+        merger.receive(head: nil, body: Array(#"{"revision":2,"events":[]}\#n"#.utf8), isLast: false, from: 0)
+        let text = output(of: merger)
+        #expect(text.contains("3.6.2") && !text.contains("bye"))
+    }
+
     @Test func `an export whose shard fails is broken off`() throws {
         let merger = try start(request(.get, "/kv", ["Accept": "application/x-ndjson"]))
         let page = Array(#"{"revision":2,"items":[{"key":"a"}],"next":"x"}"#.utf8)

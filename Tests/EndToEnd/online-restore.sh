@@ -38,7 +38,9 @@ api /ns/carts/kv/u1/item -X PUT -d 2 >/dev/null
 parley ns delete carts --confirm carts >/dev/null
 check "a deleted namespace is restored to a time" parley ns restore carts --at "$time"
 same "with its exact keys" "$carts" "$(contents carts)"
-same "and its shards and replicas" "2 1 ready 3" "$(api /ns/carts | jq -r '"\(.shards) \(.depth) \(.state) \(.nodes | length)"')"
+is_packed() { api /ns/carts | json_holds '.state == "ready" and ([.groups[].group] | unique | length) == 1'; }
+check "its shards are packed into one group" within 30 is_packed
+same "and keep their layout and replicas" "2 1 3" "$(api /ns/carts | jq -r '"\(.shards) \(.depth) \(.nodes | length)"')"
 api /ns/carts/kv/u1/item -X PUT -d last >/dev/null
 parley ns delete carts --confirm carts >/dev/null
 check "and at once to its last state" parley ns restore carts

@@ -10,7 +10,7 @@ at_risk() { curl -s -m 15 "$(url 1)/members/$1/check-stop" | jq -r '[.at_risk[].
 start_all
 wait_ready
 within 20 parley ns create carts --shards 9 >/dev/null
-for k in $(seq $TENANTS); do parley ns create "t$k" >/dev/null; done
+for k in $(seq $TENANTS); do within 20 parley ns create "t$k" >/dev/null; done
 for k in $(seq 24); do parley put --ns carts "k$k" v >/dev/null; done
 
 curl -s -m 15 -A kube-probe/1.34 -o /dev/null "$(url 1)/startupz"

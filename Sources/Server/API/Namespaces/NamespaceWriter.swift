@@ -55,6 +55,7 @@ struct NamespaceWriter {
             json.field("reason", "\(entry.moveReason)")
         }
         json.field("group", entry.group.rawValue)
+        if entry.isCarried { json.field("id", entry.shardID.rawValue) }
     }
 
     /// Lists the groups whose replicas are changing, new carriers, and the shards that change their group.

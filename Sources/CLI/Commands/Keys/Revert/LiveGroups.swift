@@ -5,7 +5,7 @@ import ParleyClient
 /// The running cluster's ID and groups, from which the cluster ID in each store's backups is derived.
 package struct LiveGroups {
     package let cluster: UInt64
-    /// The names of the namespaces and shards, by group.
+    /// The names of the namespaces and shards, by the ID that their backups have.
     package private(set) var names: [UInt64: String] = [:]
 
     init(from connection: ClusterClient<CurlTransport>) throws(CommandFailure) {
@@ -25,10 +25,8 @@ package struct LiveGroups {
                 // The list omits the groups of a namespace with shards.
                 let path: String = ParleyRequest.path("/ns", item.text("name") ?? "")
                 let stores: [JSONValue] = item["group"] == nil ? try read(path).items("groups") ?? [] : [item]
-                // The ID of a group with several shards is not that of their backups.
-                for case (let group?, let shards) in Dictionary(grouping: stores, by: { $0.number("group") })
-                where shards.count == 1 {
-                    names[group] = shards[0].text("name")
+                for store in stores {
+                    if let id = store.number("id") ?? store.number("group") { names[id] = store.text("name") }
                 }
             }
         }

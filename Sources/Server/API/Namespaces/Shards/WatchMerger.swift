@@ -12,6 +12,9 @@ final class WatchMerger: ShardMerger {
         var input: [UInt8] = [], start = 0, searched = 0
         var isInSnapshot: Bool
         var hasEnded = false
+        /// Whether the replica has said goodbye, and no other has continued its stream yet.
+        var isLeaving: Bool = false
+        var resumptions: Int = 0
         /// Whether no line has arrived since the last heartbeat of the merged stream.
         var isSilent: Bool = true
         /// The heartbeat of a stream that starts at a future revision.
@@ -40,6 +43,8 @@ final class WatchMerger: ShardMerger {
     }
 
     private static let linesPerStep = 256
+    /// For each shard. Replicas that say goodbye at once must not cause an endless series of calls.
+    private static let maxResumptions: Int = 16
 
     let isEndless = true
     private let context: MergeContext
@@ -70,7 +75,10 @@ final class WatchMerger: ShardMerger {
         let isStreaming = head?.status == 200 || shards[index].isStreaming
         shards[index].response.append(head: head, body: isStreaming ? [] : body, isLast: isLast)
         guard isStreaming else { return }
-        if from == nil, let revision = head?.fieldText("Parley-Revision").flatMap({ UInt64($0) }) {
+        if head != nil { shards[index].isLeaving = false }
+        if from == nil, shards[index].resumptions == 0,
+            let revision = head?.fieldText("Parley-Revision").flatMap({ UInt64($0) })
+        {
             position.numbers[index] = revision + 1
         }
         shards[index].input.removeFirst(shards[index].start)
@@ -83,16 +91,15 @@ final class WatchMerger: ShardMerger {
 
     func next() -> MergeStep? {
         if sent < shards.count {
-            var changes: [(name: String, value: String?)] = [("max", nil)]
-            if let from { changes += [("from", "\(from.numbers[sent])"), ("snapshot", nil)] }
             sent += 1
-            return .request(context.request.replacingParameters(changes), shard: sent - 1)
+            return request(to: sent - 1, from: from)
         }
         guard hasBegun else { return begin() }
         var (lines, idle) = (0, 0)
         while lines < Self.linesPerStep, idle < shards.count, output.count < 64 << 10 {
             switch advance(current) {
             case .finished: return .end(takeOutput())
+            case .resumed: return request(to: current, from: position)
             case .read: (lines, idle) = (lines + 1, 0)
             case .idle: idle = isMidRevision ? shards.count : idle + 1
             }
@@ -100,6 +107,12 @@ final class WatchMerger: ShardMerger {
         }
         if !output.isEmpty { return .write(takeOutput()) }
         return idle < shards.count ? .pause : nil
+    }
+
+    private func request(to index: Int, from start: StreamPosition?) -> MergeStep {
+        var changes: [(name: String, value: String?)] = [("max", nil)]
+        if let start { changes += [("from", "\(start.numbers[index])"), ("snapshot", nil)] }
+        return .request(context.request.replacingParameters(changes), shard: index)
     }
 
     private func begin() -> MergeStep? {
@@ -119,7 +132,7 @@ final class WatchMerger: ShardMerger {
         return .begin(head)
     }
 
-    private enum Progress { case read, idle, finished }
+    private enum Progress { case read, idle, resumed, finished }
 
     /// Handles a shard's next line, or the end of its stream.
     private func advance(_ index: Int) -> Progress {
@@ -129,6 +142,15 @@ final class WatchMerger: ShardMerger {
             return handle(shards[index].takeLine(endingAt: end), from: index) ? .read : .finished
         }
         guard shards[index].response.isComplete else { return .idle }
+        if shards[index].isLeaving {
+            guard shards[index].response.problem == nil else {
+                sayGoodbye()
+                return .finished
+            }
+            shards[index].response = ShardResponse()
+            shards[index].resumptions += 1
+            return .resumed
+        }
         if shards[index].response.problem != nil || watch.wait == nil || shards[index].isInSnapshot
             || isMidRevision
         {
@@ -154,8 +176,12 @@ final class WatchMerger: ShardMerger {
         shards[index].waitingLine = nil
         if let bookmark = json["bookmark"]?.unsigned { position.numbers[index] = bookmark + 1 }
         if json["bye"] != nil {
-            bookmark(event: "bye") { $0.field("bye", "shutting_down") }
-            return false
+            // The shard may have moved. A new stream would start its snapshot or its wait again.
+            shards[index].isLeaving =
+                !isMidRevision && !shards[index].isInSnapshot && watch.wait == nil
+                && shards[index].resumptions < Self.maxResumptions
+            if !shards[index].isLeaving { sayGoodbye() }
+            return shards[index].isLeaving
         }
         if json["snapshot_end"] != nil {
             (shards[index].isInSnapshot, snapshotsLeft) = (false, snapshotsLeft - 1)
@@ -219,6 +245,8 @@ final class WatchMerger: ShardMerger {
             if isComplete { json.field("position", position.description) }
         }
     }
+
+    private func sayGoodbye() { bookmark(event: "bye") { $0.field("bye", "shutting_down") } }
 
     private func end(with problem: Problem, from index: Int) {
         bookmark()
