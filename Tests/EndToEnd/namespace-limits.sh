@@ -16,7 +16,6 @@ is_stored() { [[ $(put "$@") == 20? ]]; }
 head -c 50000 /dev/zero | tr '\0' x >"$WORK/value"
 serve
 within 20 parley ns create orders --max-bytes 1MiB >/dev/null
-check "a namespace that does not fit is rejected" grep -q 'does not fit on n1' <<<"$(parley ns create big --shards 250 2>&1 || true)"
 
 lease=$(get -X POST "$P/ns/orders/leases?ttl=5m" | jq -r .id)
 register() { status -X PUT "$P/ns/orders/services/web/a" --json '{"address":"127.0.0.1","check":{"ttl_ms":300000}}'; }
@@ -62,3 +61,10 @@ same "a tenant can't change its limit" 403 \
 parley ns delete orders --confirm orders >/dev/null
 same "a deletion takes the namespace's grants out of their roles" '[]' \
     "$(get -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$P/auth/roles/shop" | jq -c .grants)"
+
+# 250 empty shards take about 22 MiB, which the node reports after a moment.
+for n in $(seq 6); do
+    parley ns create "big$n" --shards 250 >"$WORK/creation" 2>&1 || break
+    sleep 2
+done
+check "a namespace that does not fit is rejected" grep -q 'does not fit on n1' "$WORK/creation"
