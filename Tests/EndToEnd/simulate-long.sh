@@ -33,6 +33,7 @@ new_seeds members 400
 new_seeds scarce 300
 check "half-working nodes, lost hosts and leader zones" "$PARLEY_BIN" simulate --profile fleet --from 1 --seeds 11
 check "a proxy that closes, freezes and fails" "$PARLEY_BIN" simulate --profile proxy --from 1 --seeds 9
+check "shards that move, divide and are packed" "$PARLEY_BIN" simulate --profile shards --from 1 --seeds 1000
 check "all faults, and all rare states" "$PARLEY_BIN" simulate --profile std --from 1 --seeds 2000 --twice --marks
 check "every order" "$PARLEY_BIN" explore --states 300000
 summary

@@ -10,6 +10,7 @@ check "members that change" "$parley" simulate --profile members --from 1 --seed
 check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 50
 check "recoveries, power failures and restores" "$parley" simulate --profile lifecycle --from 1 --seeds 3 --twice
 check "namespaces that move" "$parley" simulate --profile placement --from 1 --seeds 4 --twice
+check "shards that move, divide and are packed" "$parley" simulate --profile shards --from 1 --seeds 3 --twice
 check "a follower with a slow disk relays" "$parley" simulate --profile fleet --from 0x43 --seeds 1
 check "a hold moves around a cut link" "$parley" simulate --profile fleet --from 0x101 --seeds 1
 check "logins with a JWT" "$parley" simulate --profile identity --from 1 --seeds 2

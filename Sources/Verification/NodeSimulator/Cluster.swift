@@ -13,6 +13,8 @@ final class Cluster {
     static let portNamespace: String = "orders"
     /// How long a change of `default` may take to reach a connected node, including an election.
     static let propagationDelay: Instant.TimeAmount = .seconds(3)
+    /// By how much a node's clock is ahead at most, unless a fault steps it.
+    static let maxClockError: Instant.TimeAmount = .milliseconds(50)
     /// In milliseconds. A longer one gives each turn more input, and makes the run cheaper.
     private static let schedulingPeriods: [Int] = [0, 5, 10, 15, 20, 20, 25, 25]
     private static let threadCounts: [Int] = [1, 2, 4]
@@ -37,6 +39,8 @@ final class Cluster {
     var name: String = "simulated"
     /// Whether ``portNamespace`` has etcd and Consul ports, which also affect its placement.
     var hasNamespacePorts: Bool = false
+    /// Those of ``namespaces`` that the workloads use.
+    var loadedNamespaces: [String] = Cluster.namespaces
     var adminToken: String?
     var appToken: String?
     /// When the last fault ended; never during one.
@@ -65,14 +69,16 @@ final class Cluster {
 
     var voters: [Machine] { Array(network.machines.prefix(Self.voterCount)) }
 
-    var wallTime: WallTime {
-        WallTime(milliseconds: (scheduler.now - .zero + SimulatedProcess.epoch).milliseconds)
+    var wallTime: WallTime { wallTime(at: scheduler.now) }
+
+    func wallTime(at time: Instant) -> WallTime {
+        WallTime(milliseconds: (time - .zero + SimulatedProcess.epoch).milliseconds)
     }
 
     func addMachine() throws -> Machine {
         let machine: Machine = try Machine(
             number: network.machines.count + 1, in: network.directory, schedulingPeriod: schedulingPeriod)
-        machine.clockError = scheduler.random.duration(.zero, .milliseconds(50))
+        machine.clockError = scheduler.random.duration(.zero, Self.maxClockError)
         machine.zone = zone(of: machine)
         network.machines.append(machine)
         return machine

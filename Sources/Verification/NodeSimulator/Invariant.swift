@@ -5,7 +5,7 @@ enum Invariant: String {
     case linearizable, durable, watch, exclusion, leaseKept, leaseExpires, revocation, deletion, budget,
         backup
     case restore, history, placement, readiness, recovery, response, noCrash, busyLoop, blockedLoop
-    case availability, stability, exactlyOnce, deadWaiter, topic, inbox, broadcast, event, clock
+    case availability, stability, exactlyOnce, deadWaiter, topic, inbox, broadcast, event, clock, monotonic
 
     func violation(_ details: String) -> Violation { Violation(invariant: rawValue, details: details) }
 

@@ -80,7 +80,9 @@ package enum NodeSimulation {
             try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.all))
         case .proxy: try await ProxyScenarios(cluster, procedures).perform(proxyScenario)
         case .messages: try await runMessages(on: cluster, procedures: procedures)
-        case .shards: return try await runMoves(on: cluster, procedures: procedures)
+        case .shards:
+            return try await ShardScenarios(cluster, procedures).perform(
+                select(ShardMoveWorkload.Kind.allCases))
         case .identity: try await runLogins(on: cluster)
         case .damage:
             try await DiskDamage(cluster).inject(select(DiskDamage.Kind.allCases), procedures: procedures)
@@ -130,28 +132,6 @@ package enum NodeSimulation {
         }
         for workload in [first, second] { workload.requestStop() }
         for workload in [first, second] { try await workload.finish() }
-    }
-
-    private static func runMoves(on cluster: Cluster, procedures: Procedures) async throws {
-        let scheduler: Scheduler = cluster.scheduler
-        let journal: JournalWorkload = JournalWorkload(cluster)
-        let optional: [Workload] = [
-            RegisterWorkload(cluster), WatchWorkload(cluster, journal: journal), LockWorkload(cluster),
-            RevocationWorkload(cluster), CounterWorkload(cluster),
-        ]
-        let workloads: [Workload] =
-            [journal, ShardMoveWorkload(cluster)] + optional.filter { _ in scheduler.plan.coinFlip() }
-        for workload in workloads { workload.start() }
-        for _ in 0..<scheduler.plan.number(in: 2...3) {
-            try await scheduler.sleep(upTo: .seconds(3))
-            try await Faults(cluster).injectOne(of: [.crash, .outage, .pause, .isolation, .brokenLink])
-        }
-        if scheduler.plan.coinFlip() { try await PowerFailure(cluster).inject() }
-        for workload in workloads.reversed() { workload.requestStop() }
-        for workload in workloads { try await workload.finish() }
-        try await procedures.awaitHealth()
-        if cluster.takesBackups { try await Restore(cluster, procedures: procedures).check(journal) }
-        for machine in cluster.members { try await cluster.stop(machine) }
     }
 
     private static func runWorkloads(on cluster: Cluster, procedures: Procedures) async throws {

@@ -2,17 +2,6 @@ import JSON
 
 /// The keys of one namespace through one API.
 struct KeyAccess {
-    /// The native API of each namespace, and the etcd and Consul ports of `default`.
-    static var all: [KeyAccess] {
-        Cluster.namespaces.map { KeyAccess(api: .native, namespace: $0) }
-            + [KeyAccess(api: .etcd, namespace: ""), KeyAccess(api: .consul, namespace: "")]
-    }
-
-    /// In addition, the ports that only a node with their namespace's replica serves.
-    static var allPorts: [KeyAccess] {
-        all + [API.etcd, .consul].map { KeyAccess(api: $0, namespace: "/ns/\(Cluster.portNamespace)") }
-    }
-
     /// A change that a watch has delivered.
     struct Event {
         let key: String
@@ -82,5 +71,22 @@ struct KeyAccess {
                 revision: (event["kv"]?["mod_revision"] ?? line["revision"])?.wholeNumber ?? 0,
                 shard: line["shard"]?.integer ?? 0)
         }
+    }
+}
+
+extension Cluster {
+    /// The native API of each loaded namespace, and the etcd and Consul ports of `default`.
+    var accesses: [KeyAccess] {
+        loadedNamespaces.map { KeyAccess(api: .native, namespace: $0) }
+            + (loadedNamespaces.contains("") ? ports(of: "") : [])
+    }
+
+    /// In addition, the ports that only a node with their namespace's replica serves.
+    var accessesWithPorts: [KeyAccess] {
+        accesses + (hasNamespacePorts ? ports(of: "/ns/\(Self.portNamespace)") : [])
+    }
+
+    private func ports(of namespace: String) -> [KeyAccess] {
+        [API.etcd, .consul].map { KeyAccess(api: $0, namespace: namespace) }
     }
 }

@@ -45,7 +45,7 @@ final class NamespaceHistory {
         let list: Response = try await client.retry(Request("GET /ns/\(name)/kv?limit=10000")) {
             $0.isSuccess
         }
-        let stored: Set<String> = Set(list.json["items"]?.elements?.compactMap { $0["value"]?.string } ?? [])
+        let stored: Set<String> = list.values
         try Invariant.restore.require(
             kept.isSubset(of: stored), "\(name) lacks \(kept.subtracting(stored).sorted())")
         let extra: Set<String> = dropped.subtracting(uncertainKeys).intersection(stored)

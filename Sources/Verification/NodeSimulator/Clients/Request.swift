@@ -47,6 +47,8 @@ struct Response: CustomStringConvertible {
 
     var json: JSONValue { (try? JSONValue(parsing: body)) ?? .null }
     var code: String? { json["code"]?.string }
+    /// The values of a list's keys.
+    var values: Set<String> { Set(json["items"]?.elements?.compactMap { $0["value"]?.string } ?? []) }
     /// etcd's gateway reports the error of a stream in the body.
     var isSuccess: Bool { status / 100 == 2 && !body.starts(with: #"{"error""#.utf8) }
     /// Whether clients try again, at another node.

@@ -40,7 +40,10 @@ struct PlacementScenarios {
         let machine: Machine = scheduler.pickForPlan(cluster.members)
         let others: [Machine] = cluster.members.filter { $0 !== machine }
         switch kind {
-        case .settling: return try await requireSettling()
+        case .settling:
+            // With the two other groups alone, the replicas are always even.
+            try await admin.require("PUT \(Self.path)")
+            try await requireSettling()
         case .interruptedMove: try await interruptMove(from: scheduler.pickForPlan(others), to: machine)
         case .lostGroup: try await loseGroup(on: scheduler.pickForPlan([[machine], others]))
         case .frozenLeader: try await freezeLeader(among: others)
@@ -81,7 +84,8 @@ struct PlacementScenarios {
         try await admin.retry(Request("GET \(Self.path)")) { $0.json["state"]?.string == "ready" }
     }
 
-    private func requireSettling() async throws {
+    /// Every move must finish or be cancelled, and no further one may follow.
+    func requireSettling() async throws {
         func zoneCount(_ names: Set<String>) -> Int {
             Set(cluster.network.machines.filter { names.contains($0.name) }.map(cluster.zone)).count
         }
@@ -97,7 +101,7 @@ struct PlacementScenarios {
                 let after: Int = zoneCount(all.subtracting(move.strings("leaving")))
                 try Invariant.placement.require(after >= before, "balancing leaves a group in fewer zones")
             }
-            try Invariant.placement.require(movedAt < deadline, "replicas keep moving")
+            try Invariant.placement.require(movedAt < deadline, "the moves do not end: \(response)")
             try await scheduler.sleep(for: Self.pollInterval)
         }
     }

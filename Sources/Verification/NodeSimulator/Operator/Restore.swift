@@ -13,7 +13,7 @@ struct Restore {
     }
 
     /// The new cluster must have every write that the old one acknowledged.
-    func check(_ journal: JournalWorkload) async throws {
+    func check(_ journal: JournalWorkload, mayNameFiles: Bool = true) async throws {
         cluster.scheduler.statistics.count("restore")
         try await journal.appendToAll()
         // When nodes stop one by one, each new leader copies what the last one left.
@@ -21,7 +21,8 @@ struct Restore {
         for machine in cluster.members { try await cluster.stop(machine) }
         try await cluster.scheduler.sleep(for: .seconds(1))
         let arguments: [String] =
-            cluster.scheduler.plan.coinFlip() ? ["restore", Cluster.backupDirectory] : try fileArguments()
+            cluster.scheduler.plan.coinFlip() || !mayNameFiles
+            ? ["restore", Cluster.backupDirectory] : try fileArguments()
         cluster.name = "restored"
         cluster.members = cluster.voters
         for machine in cluster.members {

@@ -31,7 +31,7 @@ final class CounterWorkload: Workload {
     private var counters: [Counter] = []
 
     override func start() {
-        for namespace in Cluster.namespaces {
+        for namespace in cluster.loadedNamespaces {
             for number in 0..<Self.clientsPerNamespace {
                 let counter: Counter = Counter(in: namespace, number: number)
                 counters.append(counter)

@@ -45,7 +45,7 @@ final class IdentityWorkload: Workload {
         let expiredAt: Instant = scheduler.now + lifetime + Self.clockError
         for node in cluster.members {
             pod.node = node
-            let request: Request = scheduler.pick(KeyAccess.all).put(binding, "valid")
+            let request: Request = scheduler.pick(cluster.accesses).put(binding, "valid")
             let response: Response = try await pod.retry(request)
             try Invariant.response.require(
                 ![401, 403].contains(response.status) || validUntil <= scheduler.now,
@@ -65,7 +65,7 @@ final class IdentityWorkload: Workload {
         let endedAt: Instant = scheduler.now
         if !hasExpired { try await scheduler.sleep(for: Cluster.propagationDelay) }
         for node in cluster.members {
-            let access: KeyAccess = scheduler.pick(KeyAccess.all)
+            let access: KeyAccess = scheduler.pick(cluster.accesses)
             let response: Response = try await pod.send(access.put(key, "ended"), to: node)
             // A namespace's node may have been cut off from the deletion.
             guard hasExpired || access.namespace.isEmpty || cluster.reconnectedAt <= endedAt else { continue }

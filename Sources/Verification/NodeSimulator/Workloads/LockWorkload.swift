@@ -19,8 +19,8 @@ final class LockWorkload: Workload {
     var newestGrants: [String: (token: Int64, receivedAt: Instant)] = [:]
 
     override func start() {
-        for namespace in Cluster.namespaces { startWaiters(in: namespace) }
-        for access in KeyAccess.all {
+        for namespace in cluster.loadedNamespaces { startWaiters(in: namespace) }
+        for access in cluster.accesses {
             for usesHold in [false, access.api == .native] {
                 loop(pausingUpTo: .seconds(2)) { [self] client in
                     client.timeout = Self.attemptTimeout
@@ -89,7 +89,7 @@ final class LockWorkload: Workload {
         let client: Client = Client(cluster, token: cluster.appToken)
         // A session lasts twice its TTL.
         let deadline: Instant = scheduler.now + Self.ttl * 3
-        for access in KeyAccess.all {
+        for access in cluster.accesses {
             while try await RenewedLock.acquire(name(access), with: client, through: access) == nil {
                 try Invariant.leaseExpires.require(
                     scheduler.now < deadline, "\(name(access)) outlives its holder")

@@ -11,7 +11,7 @@ final class RegisterWorkload: Workload {
     private var recorder: HistoryRecorder = HistoryRecorder(isExclusive: false)
 
     override func start() {
-        for (number, access) in KeyAccess.allPorts.enumerated() {
+        for (number, access) in cluster.accessesWithPorts.enumerated() {
             loop(pausingUpTo: .milliseconds(400)) { [self] in try await step($0, number: number, access) }
         }
     }

@@ -14,7 +14,7 @@ final class RevocationWorkload: Workload {
         round += 1
         let user: String = "guest\(round)"
         let key: String = "\(user)/secret"
-        let access: KeyAccess = scheduler.pick(KeyAccess.allPorts)
+        let access: KeyAccess = scheduler.pick(cluster.accessesWithPorts)
         let grantedAt: Instant = scheduler.now
         try await admin.require("PUT /auth/users/\(user)", #"{"roles":["app"]}"#)
         // An attempt without a response may still take effect, and grant the role again.

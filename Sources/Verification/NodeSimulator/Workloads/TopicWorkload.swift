@@ -37,7 +37,7 @@ final class TopicWorkload: Workload {
     private var topics: [Topic] = []
 
     override func start() {
-        for namespace in Cluster.namespaces {
+        for namespace in cluster.loadedNamespaces {
             let topic: Topic = Topic(in: namespace, isSmall: scheduler.plan.coinFlip())
             topics.append(topic)
             spawn { [self] client in

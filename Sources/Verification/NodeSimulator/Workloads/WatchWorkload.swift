@@ -4,18 +4,22 @@ import Simulator
 
 /// Follows the journal through watches and blocking queries, and resumes at another node after a failure.
 final class WatchWorkload: Workload {
+    static let firstRevision: String = "1"
     /// After this long without a line, a client suspects its node.
     private static let silence: Instant.TimeAmount = .seconds(4)
 
     private let journal: JournalWorkload
+    private let origin: String
 
-    init(_ cluster: Cluster, journal: JournalWorkload) {
+    /// `origin` is a revision or a position.
+    init(_ cluster: Cluster, journal: JournalWorkload, from origin: String = firstRevision) {
+        self.origin = origin
         self.journal = journal
         super.init(cluster)
     }
 
     override func start() {
-        for access in KeyAccess.all {
+        for access in cluster.accesses {
             spawn { [self] in access.api == .consul ? try await poll($0) : try await watch($0, access) }
         }
     }
@@ -30,7 +34,7 @@ final class WatchWorkload: Workload {
     }
 
     private func watch(_ client: Client, _ access: KeyAccess) async throws {
-        var start: String = "1"
+        var start: String = origin
         var seen: Set<String> = []
         var revisions: [Int64: Int64] = [:]
         var lastEvent: Instant = scheduler.now
