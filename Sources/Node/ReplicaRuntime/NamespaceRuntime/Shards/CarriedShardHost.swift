@@ -174,6 +174,8 @@ final class CarriedShardHost: EnvironmentAccess {
         byNumber[turn.number] = nil
         all.removeAll { $0 === turn }
         busy.removeAll { $0 === turn }
+        // Without shards, no turn would advance it.
+        if all.isEmpty { nextDue = .never }
     }
 
     func closeAll() {
