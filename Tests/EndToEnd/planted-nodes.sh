@@ -37,8 +37,8 @@ finds() { # finds BUG
 category() { sed -n "\|^    /// $1[0-9]*: |,/^    case /s/^    case //p" Sources/Core/Primitives/Planted{,Node}Bug.swift; }
 bugs_of() { # bugs_of PROFILE
     case $1 in
-        node) sed -n 's/^    case //p' Sources/Core/Primitives/PlantedNodeBug.swift | grep -vxFf <(category S) ;;
-        shards) category S ;;
+        node) sed -n 's/^    case //p' Sources/Core/Primitives/PlantedNodeBug.swift | grep -vxFf <(category G) ;;
+        shards) category G ;;
         lifecycle) category H && echo doesNotSync ;;
         placement) category P ;;
     esac

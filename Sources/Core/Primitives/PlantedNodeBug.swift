@@ -1,5 +1,5 @@
 /// A bug outside the consensus core that a test build can enable. The simulator's `node` profile must find
-/// each one, or `shards` if it is of category S (`Tests/EndToEnd/planted-nodes.sh`).
+/// each one, or `shards` if it is of category G (`Tests/EndToEnd/planted-nodes.sh`).
 public enum PlantedNodeBug: String, Sendable {
     /// A node reports that it is ready before its replicas have been rebuilt.
     case readyBeforeRebuild
@@ -21,10 +21,16 @@ public enum PlantedNodeBug: String, Sendable {
     case skipsReauthorization
     /// A lock's waiter gets no lease, so it outlives its client.
     case waitersNeverExpire
-    /// S1: The source of a move goes on applying a shard's writes after its seal.
+    /// G1: The source of a move goes on applying a shard's writes after its seal.
     case sealedShardAcceptsWrites
-    /// S2: The destination of a move serves a shard without its last entries.
+    /// G1: The destination of a move serves a shard without its last entries.
     case activatesIncompleteShard
+    /// G2: A shard's fencing tokens start again when it arrives in another group.
+    case arrivalRestartsTokens
+    /// G3: A new leader does not finish a move whose shard is already sealed.
+    case abandonsSealedMove
+    /// G4: The source of a move does not copy a shard's last entries to the backups.
+    case skipsBackupBeforeMove
 }
 
 #if PARLEY_PLANTED

@@ -162,6 +162,7 @@ extension CarriedShard {
     }
 
     private mutating func activate(in groupTerm: Term) -> Bool {
+        if isPlanted(.arrivalRestartsTokens) { keyspace.coordination.lastNumber = 0 }
         record.phase = .active
         record.termOffset = Int64(keyspace.appliedTerm.next.rawValue) - Int64(groupTerm.rawValue)
         return true

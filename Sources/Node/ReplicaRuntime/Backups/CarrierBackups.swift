@@ -198,6 +198,7 @@ final class CarrierBackups: EnvironmentAccess {
     }
 
     private func beginEnding(of shard: RemovedShard) {
+        if isPlanted(.skipsBackupBeforeMove) { return }
         let stay: ShardStay = ShardStay(shard.record)
         guard endings[stay] == nil, let location = configuration.backups.plan, core.outOfService == nil
         else { return }

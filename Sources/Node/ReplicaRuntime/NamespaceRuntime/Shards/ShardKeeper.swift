@@ -147,6 +147,7 @@ final class ShardKeeper: EnvironmentAccess {
         guard term != nil else { return }
         for entry in leaving where !senders.contains(where: { $0.entry.hasSameMove(as: entry) }) {
             guard let destination = entry.residence.destination else { continue }
+            if isPlanted(.abandonsSealedMove), record(of: entry)?.phase == .sealed { continue }
             senders.append(ShardSender(entry, to: destination, core: core, submitter: submitter, root: root))
         }
         let agenda: DivisionAgenda = catalogue.agenda(of: group.group, with: core.groupStore.shards, at: wall)
