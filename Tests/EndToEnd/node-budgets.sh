@@ -29,7 +29,7 @@ rm -rf "$WORK/n1"
 start 1
 wait_ready
 create orders 1
-create carts 16
+for n in $(seq 16); do create "tenant$n" 1; done
 end TERM 1
 (ulimit -n 400 && exec "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" \
     --cluster "$(cluster)" </dev/null >>"$WORK/n1.log" 2>&1) &
