@@ -293,8 +293,10 @@ extension Waiters {
 
     /// Returns how long a request that just found no work may keep waiting. A retried request keeps its
     /// original deadline; a new one counts from `start`.
-    func waitDeadline(of handle: RequestHandle, _ plan: RetryPlan, since start: Instant) -> Instant {
-        retrying.removeValue(forKey: handle) ?? start + plan.wait
+    func waitDeadline(
+        of handle: RequestHandle, _ plan: RetryPlan, since start: Instant, elapsed: Instant.TimeAmount = .zero
+    ) -> Instant {
+        retrying.removeValue(forKey: handle) ?? start + (plan.wait - min(elapsed, plan.wait))
     }
 
     /// Forgets a request's retry in flight. Returns whether the request had one.

@@ -120,9 +120,12 @@ package final class CommandSubmitter: EnvironmentAccess {
 
     /// Proposes a command on the node's own behalf. No client waits for its outcome.
     package func submitInternal(_ command: CoordinationCommand) {
-        let isRelease: Bool = policy.isMovable && LeaseTraffic.includes(.coordinate(command), in: nil)
+        let operation: Store.Operation = .coordinate(command)
+        let isRelease: Bool =
+            policy.isMovable
+            && (LeaseTraffic.includes(operation, in: nil) || operation.action is SuspendWaiter)
         submit(
-            .coordinate(command), token: core.pending.insert(isRelease ? .release(command) : .background),
+            operation, token: core.pending.insert(isRelease ? .release(command) : .background),
             id: core.nextRequestID(),
             deadline: now + .seconds(60), on: nil)
     }

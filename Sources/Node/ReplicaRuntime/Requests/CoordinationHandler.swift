@@ -61,14 +61,57 @@ final class CoordinationHandler: EnvironmentAccess {
 
     /// Fails a request that is queued in the replicated state, for example for a lock.
     func abort(_ waiter: Waiter, request: RequestID, plan: WritePlan) {
-        // Such a waiter never times out, so it is aborted only when the node shuts down.
-        longPolls.cancel(waiter)
+        // Such a waiter never times out, so it is aborted only when the node shuts down or the shard leaves.
+        if environment.hasShardLeft, plan.idempotencyKey == nil, core.keyspace.lockOutcome(of: request) != nil
+        {
+            // The waiter travels with the shard, and expires there unless its client follows.
+            inFlight[waiter.handle]?.keptWaiter = request
+            renewer.suspend(request)
+        } else {
+            longPolls.cancel(waiter)
+        }
         let code = plan.idempotencyKey == nil ? ProblemCode.shuttingDown : .outcomeUnknown
         responder.reject(waiter.handle, code, plan.traits, requestID: request)
     }
 
+    /// Continues a request that its shard's previous group has queued for a lock. Returns false if there is
+    /// no such waiter or grant, so that the request is a new one.
+    func adoptWaiter(_ plan: WritePlan, on handle: RequestHandle) -> Bool {
+        guard let id = interruptedWait(on: handle)?.waiter, transport.origin(of: handle)?.hold == nil else {
+            return false
+        }
+        // Only an active shard is sure to have all that the previous group has applied.
+        guard core.acceptsWrites else {
+            followShard(plan, on: handle)
+            return true
+        }
+        guard let state = core.keyspace.lockOutcome(of: id) else { return false }
+        let outcome: Outcome = .coordinated(.lock(state))
+        inFlight.record(id, on: handle)
+        finish(plan, id, outcome, on: handle, mayHaveEnded: true)
+        if outcome.isWaiting { renewer.add(id, isRepeat: true) }
+        return true
+    }
+
+    private func interruptedWait(on handle: RequestHandle) -> InterruptedWait? {
+        inFlight[handle]?.routable?.interruptedWait
+    }
+
+    /// Sends a request that has had no effect here to its shard's new group.
+    private func followShard(_ plan: WritePlan, on handle: RequestHandle) {
+        transport.watch(handle, false)
+        responder.reject(
+            handle, Problem.shardMoved.code, plan.traits, detail: Problem.shardMoved.detail, isExpected: true)
+    }
+
+    /// Ends a request's wait for work in this group.
+    func endWait(_ waiter: Waiter, plan: WritePlan) {
+        guard environment.hasShardLeft, now < waiter.deadline else { return timeOut(waiter, plan: plan) }
+        followShard(plan, on: waiter.handle)
+    }
+
     /// Ends a request that waited for work and got none.
-    func timeOut(_ waiter: Waiter, plan: WritePlan) {
+    private func timeOut(_ waiter: Waiter, plan: WritePlan) {
         if let outage = staleness.outage(maxLag: .zero) { return longPolls.fail(waiter, outage) }
         transport.watch(waiter.handle, false)
         guard let outcome = plan.retry?.emptyOutcome else { return }
@@ -189,9 +232,11 @@ final class CoordinationHandler: EnvironmentAccess {
                 request.grantedAfter = max(request.startedAt, renewer.confirmedAt)
             }
             // A replica that is catching up may have applied the end of the grant as well.
+            // An adopted waiter has no entry in this group's log that would bound the age of its grant.
+            let isAdopted: Bool = interruptedWait(on: waiter.handle)?.waiter == id
             finish(
                 plan, id, isRepeat ? .replayed(outcome, original: id) : outcome, on: waiter.handle,
-                mayHaveEnded: !submitter.isHeld(by: id))
+                mayHaveEnded: isAdopted || !submitter.isHeld(by: id))
         }
     }
 
@@ -224,10 +269,13 @@ final class CoordinationHandler: EnvironmentAccess {
             return false
         }
         let start = inFlight[handle]?.startedAt ?? now
-        let end = waiters.waitDeadline(of: handle, options, since: start)
-        guard now < end, !environment.isStopping, !environment.hasShardLeft, !waiters.isFull else {
-            return false
+        let end = waiters.waitDeadline(
+            of: handle, options, since: start, elapsed: interruptedWait(on: handle)?.elapsed ?? .zero)
+        if now < end, environment.hasShardLeft {
+            followShard(plan, on: handle)
+            return true
         }
+        guard now < end, !environment.isStopping, !waiters.isFull else { return false }
         guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
             waiters.finishRetry(handle)
             return true

@@ -35,6 +35,8 @@ package final class InFlightRequest: Ticket {
     var grantedAfter: Instant?
     /// A namespace's request until its response begins, so that it can be routed again if its shard moves.
     var routable: Request?
+    /// The request's waiter for a lock, if it stays queued for the shard's new group to serve.
+    var keptWaiter: RequestID?
     fileprivate var generation: UInt32 = 0
     fileprivate var owner: Int = 0
     /// The request without its body. It is kept while authentication is off, so that its credentials can be

@@ -42,7 +42,7 @@ struct RequestResumer {
             leadership.resumeTransfer(plan, from: from, term: term, waiter, isOver: isOver)
         case .completion(let request, let plan, _): coordination.abort(waiter, request: request, plan: plan)
         case .reply: replies.resume(waiter, isOver: isOver)
-        case .retry(let plan): coordination.timeOut(waiter, plan: plan)
+        case .retry(let plan): coordination.endWait(waiter, plan: plan)
         }
     }
 }

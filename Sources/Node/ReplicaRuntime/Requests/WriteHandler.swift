@@ -170,6 +170,7 @@ package final class WriteHandler: EnvironmentAccess {
         }
         var operation = plan.operation(at: core.keyspace.revision)
         if case .coordinate = operation {
+            if coordination.adoptWaiter(plan, on: handle) { return }
             quorum.addUnreachableMembers(to: &operation)
             if let action = operation.action {
                 if !mustLog, servesWithoutLog(action, plan, on: handle) { return }

@@ -107,12 +107,18 @@ package final class Responder: EnvironmentAccess {
     /// Returns true if the request goes to its shard's new group, instead of getting this error. The error of
     /// a relayed request gets a mark, so that the relaying node does the same.
     private func followsShard(_ handle: RequestHandle, _ error: inout Response) -> Bool {
-        guard let onMoved, !core.acceptsWrites, let record = inFlight[handle], let request = record.routable,
+        guard let onMoved, !core.acceptsWrites, let record = inFlight[handle], var request = record.routable,
             error.status == 503 || error.status == 504 && request.field("idempotency-key") != nil,
             transport.isWaiting(handle)
         else { return false }
+        if record.waitingSince != nil {
+            let elapsed: Instant.TimeAmount =
+                (request.interruptedWait?.elapsed ?? .zero) + (now - record.startedAt)
+            request.interruptedWait = InterruptedWait(elapsed: elapsed, waiter: record.keptWaiter)
+        }
         guard transport.origin(of: handle) == nil else {
             error.addField(RelayMessage.movedHeader, "1")
+            if let wait = request.interruptedWait { error.addField(InterruptedWait.field, wait.text) }
             return false
         }
         record.routable = nil

@@ -3,8 +3,10 @@
 import json
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from http import HTTPStatus
+from itertools import product
 
 import pytest
 from fixture.cluster import ADMIN, SHARDED
@@ -105,3 +107,72 @@ def test_division_keeps_keys_locks_and_watches(cluster, checks):
         assert layout(admin, "orders").total() == count
     traffic.stop()
     assert not traffic.errors
+
+
+def divide_and_move(cluster, name):
+    """Divides a namespace, and then moves both shards to another set of nodes. Yields after each step."""
+    admin = cluster.client(user=ADMIN)
+    endpoints = f"--endpoints={cluster.url(cluster.nodes[0])}"
+    cluster.parley("ns", "set", name, "--shards=2", endpoints)
+    yield
+    nodes = frozenset(node.name for node in [*cluster.voters[1:], *cluster.hosts])
+    for index in range(2):
+        cluster.parley("ns", "set", f"{name}.{index}", f"--nodes={','.join(sorted(nodes))}", endpoints)
+    wait_until("both shards have moved", lambda: set(layout(admin, name)) == {nodes} and not admin.get("/placement").json()["moves"])
+    yield
+
+
+@pytest.mark.cluster(hosts=1, **SETTINGS)
+def test_lock_waiters_keep_their_places(cluster, checks):
+    checks.allow_moves()
+    cluster.declare_fault()
+    cluster.create_namespace("orders", nodes=[node.name for node in cluster.voters])
+    admin = cluster.client(user=ADMIN)
+    lock = "/ns/orders/locks/a"
+
+    def queue():
+        return [waiter["owner"] for waiter in admin.get(lock).json()["queue"]]
+
+    def acquire(node, owner, headers):
+        path = f"{lock}/acquire?owner={owner}&ttl=5m&wait=5m"
+        return json.load(cluster.client(node, ADMIN).stream("POST", path, headers=headers))
+
+    token = admin.post(f"{lock}/acquire?owner=first&ttl=5m").json()["token"]
+    leaving = cluster.client(cluster.hosts[0], ADMIN)
+    leaving.send("POST", f"{lock}/acquire?owner=leaving&ttl=5m&wait=5m")
+    wait_until("the first waiter is queued", queue)
+    with ThreadPoolExecutor(2 * len(cluster.nodes)) as pool:
+        grants = {}
+        for node, has_key in product(cluster.nodes, [False, True]):
+            owner = f"w{len(grants)}"
+            grants[owner] = pool.submit(acquire, node, owner, {"Idempotency-Key": owner} if has_key else {})
+            wait_until(f"{owner} is queued", lambda owner=owner: owner in queue())
+        for _ in divide_and_move(cluster, "orders"):
+            time.sleep(1)
+            assert queue() == ["leaving", *grants]
+        leaving.close()
+        wait_until("the closed connection's waiter is gone", lambda: queue() == list(grants))
+        for grant in grants.values():
+            admin.post(f"{lock}/release?token={token}")
+            token = grant.result(10)["token"]
+    assert not queue()
+
+
+@pytest.mark.cluster(hosts=1, **SETTINGS)
+def test_receives_keep_waiting(cluster, checks):
+    checks.allow_moves()
+    cluster.declare_fault()
+    cluster.create_namespace("orders", nodes=[node.name for node in cluster.voters])
+    admin = cluster.client(user=ADMIN)
+    queue = "/ns/orders/queues/q"
+    admin.put(queue, {})
+    with ThreadPoolExecutor(len(cluster.nodes)) as pool:
+        receives = [pool.submit(cluster.client(node, ADMIN).post, f"{queue}/receive?wait=2m") for node in cluster.nodes]
+        time.sleep(1)
+        for _ in divide_and_move(cluster, "orders"):
+            time.sleep(1)
+            assert not any(receive.done() for receive in receives)
+        messages = {f"m{index}".encode() for index in range(len(receives))}
+        for message in messages:
+            admin.post(queue, message)
+        assert {receive.result(10).body for receive in receives} == messages

@@ -221,9 +221,10 @@ final class RelayCall {
         tryNext()
     }
 
-    /// A new shard might not recognize a further copy of a write.
+    /// A new shard might not recognize a further copy of a write, except by its idempotency key.
     private func followDivision() {
-        guard let onDivided, !isUncertain else {
+        let isKeyedWait: Bool = waits && content.request.field("idempotency-key") != nil
+        guard let onDivided, !isUncertain || isKeyedWait else {
             let code: ProblemCode = isUncertain ? .outcomeUnknown : .namespaceUnavailable
             return finish(.failed(Problem(code, "'\(name)' has just been divided into more shards")))
         }
@@ -246,7 +247,7 @@ final class RelayCall {
         } else if !isUncertain, content.write != nil,
             let id = client.requestID(for: content.request, on: handle)
         {
-            // The old group may have queued the request for a lock, and has abandoned it under its ID.
+            // The old group may have applied the request under its ID, and let it wait.
             content.write = RelayMessage.Write(id: id, stamp: client.stamp(for: shard))
         }
         let api: HTTPAPI = client.responder.api
@@ -298,7 +299,10 @@ final class RelayCall {
         let mayRepeat =
             !mayHaveExecuted || isSafe || content.write != nil
             || content.request.field("idempotency-key") != nil
-        if !hasHead, mayRepeat, client.now < deadline {
+        // The replica may have adopted the waiter, and would then release what another one grants.
+        let mayBeAdopted: Bool =
+            mayHaveExecuted && content.hold == nil && content.request.interruptedWait?.waiter != nil
+        if !hasHead, mayRepeat, !mayBeAdopted, client.now < deadline {
             failures.append(cause)
             if mayHaveExecuted, !isSafe {
                 isUncertain = true
@@ -344,6 +348,9 @@ final class RelayCall {
                 return receiveUnserved(response, body: report.body)
             }
             if response.fieldText(RelayMessage.movedHeader.description) != nil {
+                if let wait = InterruptedWait(response.fieldText(InterruptedWait.field.description)) {
+                    content.request.interruptedWait = wait
+                }
                 return followShard(mayHaveExecuted: status != 503)
             }
             monitor.recordHead(isTerminated: isMonitored && mark == RelayMessage.terminatedValue.description)
@@ -398,6 +405,8 @@ final class RelayCall {
         let event = Event.part(head: head, length: length, body: body, isLast: isLast)
         if head?.status == 503 {
             avoidReplica()
+            // A replica that stops abandons the waiter that it has adopted.
+            content.request.interruptedWait?.waiter = nil
             if isUncertain || isLast && client.now - startedAt < Self.quickRejection {
                 rejection = event
                 return tryNext()

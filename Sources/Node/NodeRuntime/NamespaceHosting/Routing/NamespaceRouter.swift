@@ -77,6 +77,8 @@ final class NamespaceRouter: EnvironmentAccess {
         if RestorePlan.isRoute(path.rest) { return root.route(original, on: handle) }
         var request = original
         request.path = Array(path.rest)
+        // A client must not take over another one's place in a queue.
+        request.interruptedWait = nil
         if path.shard == nil, servesKeyAtOnce(request, in: path.name, on: handle) { return }
         if let moved = responder.api.movingBodyParameters(of: request) { request = moved }
         var name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
