@@ -55,6 +55,19 @@ private struct Divided {
         return steps
     }
 
+    /// Returns the body of a merged response, given the status and the body from each shard.
+    func response(_ method: HTTP.Method, _ target: String, from shards: (Int) -> (Int, String)) -> String {
+        guard case .merged(let merger) = route(method, target) else { return "" }
+        while let step = merger.next() {
+            if case .respond(let response) = step { return String(decoding: response.body, as: UTF8.self) }
+            guard case .request(_, let shard) = step else { continue }
+            let (status, body): (Int, String) = shards(shard)
+            merger.receive(
+                head: Response(status: .init(status)), body: Array(body.utf8), isLast: true, from: shard)
+        }
+        return ""
+    }
+
     /// Returns the queries that the shards get; none if the request is not merged.
     func queries(for target: String) -> [String] {
         guard case .merged(let merger) = route(.get, target) else { return [] }
@@ -67,6 +80,44 @@ private struct Divided {
 }
 
 @Suite struct DividedRoutingTests {
+    @Test func `a replayed deletion from before the shards counts once`() {
+        func deleted(at revision: Int) -> String {
+            Divided().response(.delete, "/kv?prefix=d") { _ in
+                (200, #"{"deleted":10,"revision":\#(revision)}"#)
+            }
+        }
+        #expect(deleted(at: 40).contains(#""deleted":10,"#))
+        #expect(deleted(at: 41).contains(#""deleted":40,"#))
+    }
+
+    @Test func `an idempotency key is looked up in all shards`() {
+        let absent: (Int, String) = (404, #"{"code":"request_not_found"}"#)
+        func lookup(_ third: (Int, String)) -> String {
+            Divided().response(.get, "/requests/key:k") { $0 == 2 ? third : absent }
+        }
+        #expect(lookup((200, #"{"outcome":"applied"}"#)).contains(#""outcome":"applied","shard":2"#))
+        #expect(lookup(absent).contains("request_not_found"))
+        #expect(lookup((503, #"{"code":"namespace_unavailable"}"#)).contains("shard s.2"))
+    }
+
+    @Test func `a child refuses its parent's page token`() {
+        guard case .shard(1, let sent) = Divided().route(.get, "/kv", in: "s.1") else {
+            Issue.record("the list was not routed to its shard")
+            return
+        }
+        func isAccepted(tokenOf list: HTTP.Request) -> Bool? {
+            guard case .read(let read) = api.plan(for: list), case .range(let range) = read.target else {
+                return nil
+            }
+            let token: String = CursorPosition(revision: Revision(50), anchor: .key([97])).token(
+                for: range.fingerprint)
+            guard case .shard = Divided().route(.get, "/kv?cursor=\(token)", in: "s.1") else { return false }
+            return true
+        }
+        #expect(isAccepted(tokenOf: sent) == true)
+        #expect(isAccepted(tokenOf: request(.get, "/kv")) == false)
+    }
+
     @Test func `a child continues a watch from its parent's revision`() {
         let divided: Divided = Divided()
         let two: StreamPosition = StreamPosition(

@@ -40,8 +40,8 @@ struct BenchCommand: ParsableCommand {
               parley bench put --rate 5000 --pids $(pgrep -d, parley)
               parley bench --etcd --endpoints http://127.0.0.1:2379
 
-            The token comes from the environment: PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE. To measure a \
-            namespace, give URLs such as http://n4:7071/ns/orders. Each connection then goes to a \
+            The token comes from the environment: PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE. In a \
+            namespace (--ns, or URLs such as http://n4:7071/ns/orders), each connection goes to a \
             replica, and uses the keys of that node's shards; --routing off measures the relay instead.
             """)
 
@@ -60,6 +60,11 @@ struct BenchCommand: ParsableCommand {
                 "The server URLs. Environment: PARLEY_ENDPOINTS. (default: http://127.0.0.1:7071)",
                 valueName: "url,…"))
         var endpoints: String?
+        @Option(
+            name: .customLong("ns"),
+            help: ArgumentHelp("The namespace. Environment: PARLEY_NS. (default: default)", valueName: "name")
+        )
+        var namespace: String?
         @Flag(help: "Use etcd's v3 JSON API (/v3/kv/put and /v3/kv/range).") var etcd = false
         @Option(
             help: ArgumentHelp(
@@ -189,7 +194,7 @@ struct BenchCommand: ParsableCommand {
 
     func targets(_ environment: Environment) throws(CommandFailure) -> [BenchTarget] {
         var targets: [BenchTarget] = []
-        for endpoint in try environment.endpoints(target.endpoints, namespace: nil) {
+        for endpoint in try environment.endpoints(target.endpoints, namespace: target.namespace) {
             targets.append(try BenchTarget(endpoint, environment))
         }
         return targets

@@ -41,6 +41,12 @@ package struct CommandFailure: Error {
             self.init(.failure, "\(error): the endpoint is not Parley's native port (--listen)")
             return
         }
+        if case .refused(let problem) = error, problem.code == "cross_shard",
+            problem.detail.contains("address one, from /ns/")
+        {
+            self.init(.failure, "\(error)".replacing(" /ns/", with: " --ns "))
+            return
+        }
         let code: ExitStatus =
             switch error {
             case .refused(let problem) where problem.status == 412: .preconditionFailed

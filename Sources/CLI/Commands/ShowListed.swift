@@ -38,8 +38,11 @@ struct ShowListed<Resource: ListedResource>: ClientCommand {
         switch Resource.lookup {
         case .item(let path):
             let response: ParleyResponse = try client.perform(ParleyRequest("GET", path, item: name))
-            guard [200, 404].contains(response.status) else { throw .refused(Problem(response)) }
-            return response.status == 200 ? response.body : nil
+            if response.status == 200 { return response.body }
+            guard response.status == 404, Problem(response).code != "namespace_not_found" else {
+                throw .refused(Problem(response))
+            }
+            return nil
         case .listed(let path, let field):
             var cursor: String?
             repeat {

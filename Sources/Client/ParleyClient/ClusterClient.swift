@@ -213,7 +213,14 @@ public struct ClusterClient<ClientTransport: Transport> {
         let connect = min(share, others == 0 ? .seconds(5) : Self.connectTimeout)
         if isRenewing, others > 0 { share = RenewalBudget.attemptTimeout(remaining: remaining.duration).span }
         guard request.isWrite else {
-            return transport.perform(request, at: endpoint, timeout: share, connectTimeout: connect)
+            var read: ParleyRequest = request
+            if request.path == "/kv", endpoint.namespace != nil,
+                !request.query.contains(where: { $0.name == "timeout" || $0.name == "wait" })
+            {
+                // Only the node knows which shard is unavailable, so it must give up first.
+                read.query.append(("timeout", "\(min(max(1, share.milliseconds * 4 / 5), 5_000))ms"))
+            }
+            return transport.perform(read, at: endpoint, timeout: share, connectTimeout: connect)
         }
         var timed = request
         let limit = min(request.isIdempotent ? share : remaining, .seconds(60))

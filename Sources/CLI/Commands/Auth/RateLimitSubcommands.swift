@@ -83,7 +83,7 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
 }
 
 struct QuotaSubcommand: ParsableCommand, ListedResource {
-    static let lookup: ResourceLookup = .listed("/auth/quotas", field: "prefix")
+    static let lookup: ResourceLookup = .item("/auth/quotas")
     static let configuration = CommandConfiguration(
         commandName: "quota",
         abstract: "Manage storage quotas for key prefixes.",

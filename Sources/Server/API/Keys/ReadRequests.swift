@@ -66,6 +66,7 @@ extension HTTPAPI {
         var query = RangeQuery(range: range, link: PageLink(request.http))
         query.prefixCount = prefixCount
         query.maxBytes = request.http.fieldText("parley-page-bytes").flatMap { Int($0) } ?? .max
+        query.layout = request.http.fieldText("parley-page-layout").flatMap { UInt64($0) }
         query.revision = try parameters.revision(.rev)
         let at = try instant(parameters)
         query.since = try parameters.revision(.since, orZero: true)

@@ -181,7 +181,12 @@ extension HTTPAPI {
                     .internal, "the store returned an outcome that does not match the type of the request")
             }
             return Self.problem(reason, of: transaction)
-        case .coordination(let rejection): return Self.problem(rejection)
+        case .coordination(let rejection):
+            var problem: Problem = Self.problem(rejection)
+            if case .leaseNotFound = rejection, settings.pathPrefix?.contains(".") == true {
+                problem.detail += " in this shard; a lease can hold only the keys and locks of its own shard"
+            }
+            return problem
         case .fenceStale(let fence, let current): return Self.problem(fence, current: current)
         case .cancelled: return Self.cancelled
         case .keyReused: return Self.keyReused

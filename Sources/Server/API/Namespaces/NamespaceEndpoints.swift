@@ -203,8 +203,8 @@ extension RouteEntry {
         guard name != Namespace.defaultName else {
             throw Problem(
                 .badRequest,
-                "the namespace 'default' always exists, on all members: see GET /members, "
-                    + "and /placement for its leader_zone")
+                "the namespace 'default' always exists, on all members, and can't be divided into shards: "
+                    + "see GET /members, and /placement for its leader_zone")
         }
         return name
     }

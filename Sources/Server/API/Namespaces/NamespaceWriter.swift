@@ -41,6 +41,7 @@ struct NamespaceWriter {
         for shard in shards {
             json.beginObject()
             writeGroup(shard, to: &json)
+            json.field("pinned", shard.isPinned)
             json.endObject()
         }
         json.endArray()

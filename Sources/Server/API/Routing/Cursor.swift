@@ -95,6 +95,7 @@ extension RangeQuery {
         writer.string(sort.rawValue)
         writer.bool(descending)
         writer.varint(since?.rawValue ?? 0)
+        if let layout { writer.varint(layout) }
         return fnv1a(writer.bytes)
     }
 }

@@ -229,6 +229,11 @@ public struct RangeQuery: Sendable {
     /// Whether a listing returns keys with values, only keys, or only a count.
     enum Content: Sendable { case items, keys, count }
 
+    /// The router sets this header to the number of shards, for a list of one shard that a division has made.
+    static let layoutHeader: String = "parley-page-layout"
+
+    /// The value of that header, which ties the page tokens to the keys that the shard has now.
+    var layout: UInt64?
     /// The key range.
     public let range: KeyRange
     /// The revision to read at; nil for the current one.

@@ -38,8 +38,11 @@ extension Keyspace {
             Set(old.desiredReplicas.map(\.node)) != Set(entry.desiredReplicas.map(\.node))
         else { return entry }
         let warning: String =
-            "'\(job.name)' is no longer pinned, because some of its nodes are unavailable: "
-            + "pin it again with parley ns set --nodes"
+            old.isCarried
+            ? "the shards of '\(job.name)' that had unavailable nodes are no longer pinned: find them with "
+                + "parley ns show, and pin them again with parley ns set --nodes"
+            : "'\(job.name)' is no longer pinned, because some of its nodes are unavailable: "
+                + "pin it again with parley ns set --nodes"
         if !job.warnings.contains(warning) { job.warnings.append(warning) }
         var unpinned: Namespace = entry
         unpinned.isPinned = false

@@ -18,6 +18,10 @@ struct RowPlacer {
         (.job, "jobs"), (.group, "groups"), (.serviceInstance, "services"), (.session, "Consul sessions"),
     ]
 
+    private static let retentionAdvice: String =
+        ": wait until the finished ones have expired (an hour; a week for failed and cancelled tasks), or "
+        + "copy the keys to a new namespace with parley export and parley import"
+
     let childCount: Int
     private let state: Coordination
     private let plan: DivisionPlan
@@ -36,8 +40,10 @@ struct RowPlacer {
         childCount = plan.childrenPerParent
         let found: [String] = Self.indivisible.filter { state.first(RowKey($0.kind)) != nil }.map(\.name)
         guard found.isEmpty else {
+            let hasRetained: Bool = state.first(RowKey(.task)) != nil || state.first(RowKey(.job)) != nil
             throw DivisionObstacle(
-                reason: "it has \(found.joined(separator: ", ")), which need a namespace without shards")
+                reason: "it has \(found.joined(separator: ", ")), which need a namespace without shards"
+                    + (hasRetained ? Self.retentionAdvice : ""))
         }
         for queue: Queue in state.resources(.queue, after: nil, limit: .max) { try place(queue) }
         for topic: Topic in state.resources(.topic, after: nil, limit: .max) {

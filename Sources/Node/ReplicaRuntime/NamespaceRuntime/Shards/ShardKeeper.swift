@@ -169,10 +169,7 @@ final class ShardKeeper: EnvironmentAccess {
         let since: Instant = prepared.flatMap { $0.id == report.id ? $0.since : nil } ?? now
         prepared = (report.id, since)
         var report: ReportDivision = report
-        if report.obstacle == nil, now - since >= Self.maxPause {
-            report.obstacle =
-                "one of its groups did not respond in time: check it with parley ns show, and retry"
-        }
+        if report.obstacle == nil, now - since >= Self.maxPause { report.obstacle = ReportDivision.overdue }
         root.send(.submit(AnyAction(report)))
     }
 

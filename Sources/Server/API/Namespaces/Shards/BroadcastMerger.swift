@@ -16,6 +16,8 @@ final class BroadcastMerger: GroupableMerger {
         case quota
         /// The outcome of a request, whose ID does not tell which shard it concerned.
         case request
+        /// The same for an idempotency key, which the other shards don't find.
+        case idempotencyKey
     }
 
     private static let conditions: [StaticString] = ["if-match", "if-none-match"]
@@ -70,7 +72,7 @@ final class BroadcastMerger: GroupableMerger {
             return .request(sent == 1 ? context.request : unconditionalRequest, shard: sent - 1)
         }
         guard responses.allSatisfy(\.isComplete) else { return nil }
-        if kind == .request { return context.requestOutcome(from: responses) }
+        if kind == .request || kind == .idempotencyKey { return context.requestOutcome(from: responses) }
         if let problem { return context.respond(problem) }
         let results: [JSONValue] = context.shards.map {
             counts[$0] == nil ? responses[$0].json ?? .null : .null
@@ -92,14 +94,31 @@ final class BroadcastMerger: GroupableMerger {
                 }
                 return
             }
-            let name = kind == .count ? "count" : "deleted"
-            json.field(name, counts.reduce(sum(name)) { $0 + ($1?.keys ?? 0) })
+            if kind == .count {
+                json.field("count", counts.reduce(sum("count")) { $0 + ($1?.keys ?? 0) })
+            } else {
+                json.field("deleted", deletedKeys(in: results))
+            }
             json.field("position", position.description)
         }
         response.status = responses[0].head?.status ?? 200
         if let tag = responses[0].head?.fieldText("ETag") { response.setField("ETag", tag) }
         if response.status == 204 { response.body = [] }
         return .respond(response)
+    }
+
+    /// Every shard replays a deletion from before the first division, but it counts once.
+    private func deletedKeys(in results: [JSONValue]) -> UInt64 {
+        var (inherited, own): (UInt64, UInt64) = (0, 0)
+        for result in results {
+            let count: UInt64 = result["deleted"]?.unsigned ?? 0
+            if result["revision"]?.unsigned ?? .max <= context.lastUnshardedRevision {
+                inherited = max(inherited, count)
+            } else {
+                own += count
+            }
+        }
+        return inherited + own
     }
 
     private var problem: Problem? {

@@ -15,7 +15,10 @@ extension MergeContext {
         }
         let recorded: Int? = shard(reporting: recordedOutcomes)
         let isLookup: Bool = request.method.isSafe
-        if let failed = responses.firstIndex(where: { $0.problem != nil }),
+        let found: Int? = results.firstIndex { $0 != nil }
+        // A key is unknown only if no shard has it, and none has failed.
+        let failure: Int? = responses.firstIndex { $0.problem != nil && $0.problem?.code != .requestNotFound }
+        if let failed = failure ?? (found == nil ? 0 : nil),
             let problem = responses[failed].problem, recorded == nil || !isLookup
         {
             let isPartial: Bool = !isLookup && results.contains { $0 != nil }
@@ -23,7 +26,7 @@ extension MergeContext {
                 .outcomeUnknown, "\(problem.detail); other shards have the cancellation, so repeat it")
             return respond(attribute(isPartial ? partial : problem, to: failed))
         }
-        let result: JSONValue? = results[recorded ?? shard(reporting: otherOutcomes) ?? 0]
+        let result: JSONValue? = results[recorded ?? shard(reporting: otherOutcomes) ?? found ?? 0]
         return .respond(
             json { json in
                 for member in result?.members ?? [] {

@@ -67,12 +67,15 @@ struct MergeContext {
     let request: HTTP.Request
     /// The history that positions name.
     var history: UInt32?
+    /// The revision at which the namespace got its first shards; 0 if it began with them.
+    var lastUnshardedRevision: UInt64 = 0
 
     init(_ request: HTTP.Request, namespace: String, sharding: Sharding, traits: RequestTraits, api: HTTPAPI)
     {
         (self.api, self.namespace, self.sharding, self.traits) = (api, namespace, sharding, traits)
         var request = request.replacingFields([
             ("accept", "application/json"), ("last-event-id", nil), (GroupRead.field.description, nil),
+            (RangeQuery.layoutHeader, nil),
         ])
         .replacingParameters([("pretty", nil), ("explain", nil), ("redirect", nil), ("forward", nil)])
         if request.method == .head { request.method = .get }

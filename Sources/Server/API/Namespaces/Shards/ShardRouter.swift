@@ -109,6 +109,9 @@ package struct ShardRouter {
             if addressed == nil, case .request(.id, _) = read.target {
                 return .merged(BroadcastMerger(.request, context(request, read.traits)))
             }
+            if addressed == nil, case .request = read.target {
+                return .merged(BroadcastMerger(.idempotencyKey, context(request, read.traits)))
+            }
             if case .watch(let watch) = read.target {
                 return routeWatch(request, watch, read)
             }
@@ -256,6 +259,9 @@ package struct ShardRouter {
         switch read.target {
         case .range(let range):
             if let shard = sharding.shard(of: range.range) { return route(request, to: [shard]) }
+            if let addressed, !lineage.layouts.isEmpty {
+                return routeList(request, of: range, inDivided: addressed, cursor: cursor)
+            }
             if range.sort != .key { return needsShard(request, "sorting this range") }
             query = .init(
                 fingerprint: range.fingerprint, limit: range.limit, listsKeys: true, link: range.link)
@@ -292,6 +298,23 @@ package struct ShardRouter {
                 Problem(.badRequest, "at cannot be combined with cursor, which includes the time"))
         }
         return .merged(ListMerger(query, after: position, context))
+    }
+
+    /// A token from before a division would skip the keys that other shards have got, so it is refused.
+    private func routeList(
+        _ request: HTTP.Request, of range: RangeQuery, inDivided shard: Int, cursor: [UInt8]?
+    )
+        -> ShardRoute
+    {
+        var range: RangeQuery = range
+        range.layout = UInt64(sharding.count)
+        if let cursor, CursorPosition(cursor, of: range.fingerprint) == nil {
+            let detail: String =
+                "cursor is from another list, or from before the shard was divided: "
+                + "list again without it, through /ns/\(namespace) to get the keys of all shards"
+            return .rejected(Problem(.badRequest, detail))
+        }
+        return .shard(shard, request.replacingFields([(RangeQuery.layoutHeader, "\(sharding.count)")]))
     }
 
     private func routeWatch(_ request: HTTP.Request, _ watch: WatchQuery, _ read: ReadPlan) -> ShardRoute {
@@ -366,6 +389,7 @@ package struct ShardRouter {
         var context: MergeContext = MergeContext(
             request, namespace: namespace, sharding: sharding, traits: traits, api: api)
         context.history = history
+        context.lastUnshardedRevision = lineage.unsharded?.revision.rawValue ?? 0
         return context
     }
 }

@@ -91,6 +91,8 @@ package struct DivideNamespace: NamespaceAction, AuthorizedAction {
 /// Records that a group has prepared its parents, or why the division can't go on.
 package struct ReportDivision: NamespaceAction {
     package static let code: ActionCode = ActionCode(121, 36)
+    /// The obstacle of a group that has waited too long. Only the root group knows for which other one.
+    package static let overdue: String = "overdue"
     private var name: String = ""
     package private(set) var id: ShardID = .zero
     private(set) var prepared: [ShardID] = []
@@ -135,7 +137,13 @@ package struct ReportDivision: NamespaceAction {
             replaceParents(by: division.plan, in: &state)
         } else if let obstacle {
             division.state = .refused
+            let late: Namespace? = state.shards(of: name).first { !division.prepared.contains($0.shardID) }
             division.obstacle = obstacle
+            if obstacle == Self.overdue, let late {
+                division.obstacle =
+                    "group \(late.group.rawValue), which has '\(late.name)', did not respond in time: "
+                    + "check its quorum with parley ns show, and retry"
+            }
         }
         state.set(division)
         return NamespaceChange()
