@@ -34,7 +34,7 @@ def fill(admin, prefix, mib):
     for first in range(0, mib * MIB // len(VALUE), BATCH_KEYS):
         numbers = range(first, min(first + BATCH_KEYS, mib * MIB // len(VALUE)))
         body = "".join(f'{{"key":"{prefix}/{number:08}","value":"{VALUE}"}}\n' for number in numbers).encode()
-        report = admin.stream("POST", f"/ns/{NAME}.0/kv?timeout=50s", body, {"Content-Type": "application/x-ndjson"}).read()
+        report = admin.stream("POST", f"/ns/{NAME}/kv?timeout=50s", body, {"Content-Type": "application/x-ndjson"}).read()
         assert json.loads(report.splitlines()[-1])["applied"] == len(numbers)
 
 
