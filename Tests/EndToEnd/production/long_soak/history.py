@@ -18,15 +18,16 @@ MIN_ANSWERED_SHARE = 0.75
 class History:
     """Recording begins at once. `problems` ends it, and waits for the verdict."""
 
-    def __init__(self, cluster, binary, namespace, seconds, cleanup):
+    def __init__(self, cluster, binary, namespace, seconds, cleanup, *, rate=OPERATIONS_PER_SECOND, prefix=None):
         self.namespace = namespace
         self._log = cluster.directory / f"check-{namespace}.log"
         limit = seconds + EXTRA_SECONDS
         options = [
             *CLIENT_OPTIONS,
-            f"--rate={OPERATIONS_PER_SECOND}",
+            *([f"--prefix={prefix}"] if prefix else []),
+            f"--rate={rate}",
             f"--duration={limit}s",
-            f"--operations={limit * OPERATIONS_PER_SECOND}",
+            f"--operations={limit * rate}",
             f"--out={self._log.with_suffix('.jsonl')}",
         ]
         variables = {

@@ -8,10 +8,10 @@ from pathlib import Path
 
 from fixture.cluster import ADMIN, SHARDED, USER, Cluster
 from fixture.settings import Settings
+from fixture.shards import prefixes
 from fixture.waiting import wait_until
 
 KEYS = 2400
-MAX_PREFIXES = 5000
 PATH = f"/ns/{SHARDED}"
 # The placement has settled if it stays the same for so long; it gets longer to give idle nodes a shard.
 QUIET_SECONDS = 3
@@ -44,7 +44,7 @@ class Rig:
             self.token = admin.post("/auth/tokens", {"user": USER}).json()["token"] if cluster.settings.users else None
             self._keys = {
                 shard: [f"{prefix}/{number:04}" for number in range(KEYS // shards)]
-                for shard, prefix in self._find_prefixes(admin).items()
+                for shard, prefix in prefixes(admin, SHARDED).items()
             }
         file = cluster.directory / "keys.ndjson"
         lines = (json.dumps({"key": key, "value": "v" * 256}) + "\n" for keys in self._keys.values() for key in keys)
@@ -93,12 +93,3 @@ class Rig:
     def _statuses(self):
         with self._admin() as admin:
             return {name: admin.get(f"/ns/{name}").json() for name in self._keys}
-
-    def _find_prefixes(self, admin):
-        prefixes = {}
-        for number in range(MAX_PREFIXES):
-            shard = admin.put(f"{PATH}/kv/p{number}/0000", b"v").headers.get("Parley-Shard", SHARDED)
-            prefixes.setdefault(shard, f"p{number}")
-            if len(prefixes) == self.shards:
-                return prefixes
-        raise LookupError(f"only {len(prefixes)} of {self.shards} shards have responded")
