@@ -312,7 +312,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         hosted.turn.runTimers()
         own.mirror.advance()
         carried.runTimers()
-        if !namespace.isReady { placement.setHasShards(keeper.hasFoundingShards) }
+        placement.setHasShards(keeper.hasFoundingShards)
         placement.advance()
         hosted.turn.replicate(onNewState: followOwnStore)
         if environment.hasShardLeft, core.groupStore.shards.ownPhase == .gone { own.endLongRequests() }
