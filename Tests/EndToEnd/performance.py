@@ -91,8 +91,6 @@ def threads(text):
 
 def shards(text):
     rows = [
-        ("put rate of 48 shards against one, on three nodes", "puts", "ratio"),
-        ("put rate of 12 nodes and 48 shards against 3 and one, each node with 10 % of a core", "scale_out", "ratio"),
         ("CPU time of a relayed put against a direct one", "relayed_put", "ratio"),
         ("opening 1,000 merged watches on 48 shards, s", "watches", "seconds"),
         ("slowest read while 200 shards are created, with 20 ms syncs, ms", "creation", "max_ms"),

@@ -90,7 +90,7 @@ costs() { # costs MEASUREMENT...
     done
 }
 threads() { costs main_thread | tee "$WORK/threads.json"; }
-shards() { costs puts scale_out relayed_put watches creation | tee "$WORK/shards.json"; }
+shards() { costs relayed_put watches creation | tee "$WORK/shards.json"; }
 distance() { on_fixture distant_puts "$etcd_program" | tee "$WORK/distance.json"; }
 restores() {
     # That suite prints its figures as one line of JSON.
