@@ -214,11 +214,12 @@ public struct ClusterClient<ClientTransport: Transport> {
         if isRenewing, others > 0 { share = RenewalBudget.attemptTimeout(remaining: remaining.duration).span }
         guard request.isWrite else {
             var read: ParleyRequest = request
-            if request.path == "/kv", endpoint.namespace != nil,
+            let patience: Int64 = max(1, share.milliseconds * 4 / 5)
+            if request.path == "/kv", endpoint.namespace != nil, patience < 5_000,
                 !request.query.contains(where: { $0.name == "timeout" || $0.name == "wait" })
             {
-                // Only the node knows which shard is unavailable, so it must give up first.
-                read.query.append(("timeout", "\(min(max(1, share.milliseconds * 4 / 5), 5_000))ms"))
+                // Only the node knows which shard is unavailable. By default it gives up after 5 s.
+                read.query.append(("timeout", "\(patience)ms"))
             }
             return transport.perform(read, at: endpoint, timeout: share, connectTimeout: connect)
         }
