@@ -6,7 +6,7 @@ import Watches
 @testable import API
 @testable import Store
 
-/// The namespace `s`, which had no shards up to revision 40, then two, and now has four.
+/// The namespace `s`, which had no shards up to revision 40, then two up to 70 and 80, and now has four.
 private struct Divided {
     var root: Keyspace = Keyspace()
     let leases: LeaseLocations = LeaseLocations()
@@ -18,9 +18,11 @@ private struct Divided {
         lineage.latest = plan
         lineage.layouts = [
             ShardLineage.Layout {
-                ($0.shards, $0.history, $0.revision) = ([ShardID(2)], HistoryID(7), Revision(40))
+                ($0.shards, $0.history, $0.revisions) = ([ShardID(2)], HistoryID(7), [Revision(40)])
             },
-            ShardLineage.Layout { $0.shards = [ShardID(3), ShardID(4)] },
+            ShardLineage.Layout {
+                ($0.shards, $0.revisions) = ([ShardID(3), ShardID(4)], [Revision(70), Revision(80)])
+            },
         ]
         lineage.layouts[0].endedAt = WallTime(milliseconds: 1_000)
         lineage.layouts[1].endedAt = WallTime(milliseconds: 2_000)
@@ -80,14 +82,31 @@ private struct Divided {
 }
 
 @Suite struct DividedRoutingTests {
-    @Test func `a replayed deletion from before the shards counts once`() {
+    @Test func `a replayed deletion from before a division counts once`() {
         func deleted(at revision: Int) -> String {
             Divided().response(.delete, "/kv?prefix=d") { _ in
                 (200, #"{"deleted":10,"revision":\#(revision)}"#)
             }
         }
         #expect(deleted(at: 40).contains(#""deleted":10,"#))
-        #expect(deleted(at: 41).contains(#""deleted":40,"#))
+        #expect(deleted(at: 41).contains(#""deleted":20,"#))
+        #expect(deleted(at: 71).contains(#""deleted":30,"#))
+        #expect(deleted(at: 81).contains(#""deleted":40,"#))
+    }
+
+    @Test func `a watch of a whole shard does not continue without the keys that it has given away`() {
+        func isRefused(_ query: String, in name: String) -> Bool {
+            guard case .rejected(let problem) = Divided().route(.get, "/watch?\(query)", in: name) else {
+                return false
+            }
+            return problem.code == .compacted
+        }
+        let two: StreamPosition = StreamPosition(
+            [50, 60], history: StreamPosition.history(of: [ShardID(3), ShardID(4)], in: 5))
+        for from in ["2", "81", "p81-7", "\(two)"] { #expect(isRefused("from=\(from)", in: "s.1")) }
+        for query in ["", "from=1", "from=82", "snapshot"] { #expect(!isRefused(query, in: "s.1")) }
+        #expect(!isRefused("from=72", in: "s.0") && !isRefused("from=50", in: "s.3"))
+        #expect(["s.0", "s.1"].allSatisfy { !isRefused("key=a&from=50", in: $0) })
     }
 
     @Test func `an idempotency key is looked up in all shards`() {

@@ -65,6 +65,7 @@ private struct Cluster {
         #expect(cluster.begin(6) == nil)
         try cluster.finish()
         #expect(cluster.entries.count == 6 && cluster.group.put("late", to: second) == false)
+        #expect(cluster.entries.allSatisfy { cluster.group[$0.shardID]?.revision == Revision(42) })
         for key in (0..<40).map({ "k\($0)" }) {
             let entry: Namespace = cluster.entries[cluster.entries[0].sharding.shard(of: Array(key.utf8))]
             #expect(cluster.group[entry.shardID]?.text(.only(Array(key.utf8))) == "\(key)=1")
@@ -73,7 +74,9 @@ private struct Cluster {
         let root: Keyspace = cluster.root.store.keyspace
         #expect(root.successors(of: second, in: "s").map(\.name) == ["s.1", "s.3", "s.5"])
         #expect(root.successors(of: cluster.id, in: "s").count == 6)
-        #expect(root.lineage(of: cluster.entries).unsharded?.revision == Revision(41))
+        #expect(
+            root.lineage(of: cluster.entries).layouts.map(\.revisions)
+                == [[41], [41, 41]].map { $0.map { Revision($0) } })
     }
 
     @Test func `children go to the nodes that were requested for their parent`() throws {

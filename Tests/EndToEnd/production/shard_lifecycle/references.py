@@ -1,9 +1,10 @@
 """What a client got from the old release, and may use at any later time."""
 
 import json
+from http import HTTPStatus
 
 from clients import PATH
-from fixture.client import lines
+from fixture.client import StatusError, lines
 from fixture.cluster import SHARDED
 
 KEYS = 400
@@ -30,9 +31,14 @@ class SavedReferences:
                 yield f"{key} has changed in {SHARD}"
             if admin.get(f"{PATH}/kv/{key}").headers["Parley-Shard"] == SHARD:
                 remaining.append(key)
-        # After a division, a watch of the shard covers only the keys that have stayed in it.
         first = next(iter(self._tags.values())).strip('"')
-        stream = admin.stream("GET", f"/ns/{SHARD}/watch?prefix=old-&from={first}&wait=1s")
+        is_divided = len(remaining) < len(self._tags)
+        try:
+            stream = admin.stream("GET", f"/ns/{SHARD}/watch?prefix=old-&from={first}&wait=1s")
+        except StatusError as error:
+            if not is_divided or error.status != HTTPStatus.GONE:
+                raise
+            return
         watched = [event["key"] for text in lines(stream) for event in json.loads(text).get("events", [])]
-        if watched != remaining:
-            yield f"a watch of {SHARD} from revision {first} has {watched} instead of {remaining}"
+        if watched != list(self._tags):
+            yield f"a watch of {SHARD} from revision {first} has {watched} instead of {list(self._tags)}"

@@ -19,6 +19,8 @@ extension Keyspace {
         // A child may have no change from the time at which its history begins.
         if let oldest = parent.oldestTime { parent.setCompactTime(oldest) }
         parent.memberList = ClusterMembers()
+        // A child inherits a shard's name, so only the revision tells its positions from the parent's.
+        if plan.oldCount > 1 { parent.revision = parent.revision.next }
 
         var children: [Keyspace] = keys.map { parent.child(with: $0) }
         parent.divideHistory(among: &children, by: placer)

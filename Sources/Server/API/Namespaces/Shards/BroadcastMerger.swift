@@ -1,6 +1,7 @@
 import HTTP
 import JSON
 import Primitives
+import Store
 import Watches
 
 /// Sends the same request to all shards, and combines their small responses.
@@ -107,18 +108,11 @@ final class BroadcastMerger: GroupableMerger {
         return .respond(response)
     }
 
-    /// Every shard replays a deletion from before the first division, but it counts once.
+    /// All children replay a deletion from before their division, but it counts once.
     private func deletedKeys(in results: [JSONValue]) -> UInt64 {
-        var (inherited, own): (UInt64, UInt64) = (0, 0)
-        for result in results {
-            let count: UInt64 = result["deleted"]?.unsigned ?? 0
-            if result["revision"]?.unsigned ?? .max <= context.lastUnshardedRevision {
-                inherited = max(inherited, count)
-            } else {
-                own += count
-            }
-        }
-        return inherited + own
+        context.shards.filter {
+            !context.lineage.isSecondCopy(of: results[$0]["revision"]?.unsigned ?? .max, in: $0)
+        }.reduce(0) { $0 + (results[$1]["deleted"]?.unsigned ?? 0) }
     }
 
     private var problem: Problem? {

@@ -21,7 +21,20 @@ extension ShardLineage {
     /// Whether a stream from this revision begins before the first division. Later revisions belong to one
     /// shard each.
     func precedesShards(_ next: UInt64) -> Bool {
-        unsharded.map { next <= $0.revision.next.rawValue } ?? false
+        unsharded.map { next <= $0.revisions[0].next.rawValue } ?? false
+    }
+
+    /// Whether a stream from this revision continues one of `NAME.INDEX` from when that had more keys.
+    func precedesDivision(_ next: UInt64, ofIndex index: Int) -> Bool {
+        guard let last = layouts.last, last.shards.count > max(1, index) else { return false }
+        return next > 1 && next <= last.revisions[index].next.rawValue
+    }
+
+    /// Whether a shard has this revision from an ancestor with another index. One child of each parent has
+    /// not, so it alone accounts for what they all inherit.
+    func isSecondCopy(of revision: UInt64, in shard: Int) -> Bool {
+        layouts.first { revision <= $0.revisions[shard % $0.shards.count].rawValue }
+            .map { shard >= $0.shards.count } ?? false
     }
 
     /// Returns the numbers for the current shards; nil unless an earlier layout has issued the position.

@@ -67,8 +67,7 @@ struct MergeContext {
     let request: HTTP.Request
     /// The history that positions name.
     var history: UInt32?
-    /// The revision at which the namespace got its first shards; 0 if it began with them.
-    var lastUnshardedRevision: UInt64 = 0
+    var lineage: ShardLineage = ShardLineage()
 
     init(_ request: HTTP.Request, namespace: String, sharding: Sharding, traits: RequestTraits, api: HTTPAPI)
     {

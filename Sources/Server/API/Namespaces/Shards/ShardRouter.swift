@@ -319,9 +319,22 @@ package struct ShardRouter {
 
     private func routeWatch(_ request: HTTP.Request, _ watch: WatchQuery, _ read: ReadPlan) -> ShardRoute {
         let shards = Set(watch.request.filter.parts.map { sharding.shard(of: $0.range) })
-        let single: Int? = (shards.count == 1 ? shards.first ?? nil : nil) ?? addressed
+        let owner: Int? = shards.count == 1 ? shards.first ?? nil : nil
+        let single: Int? = owner ?? addressed
+        func resume(_ request: HTTP.Request, in shard: Int, from next: UInt64) -> ShardRoute {
+            guard owner == nil, lineage.precedesDivision(next, ofIndex: shard) else {
+                return route(request, to: [shard])
+            }
+            let detail: String =
+                "the shard was divided after this position, and other shards have some of its keys now: "
+                + "start again without from, through /ns/\(namespace) to get the keys of all shards"
+            return .rejected(Problem(.compacted, detail))
+        }
         // A shard checks its own positions.
-        if let single, watch.position?.numbers.count ?? 1 == 1 { return route(request, to: [single]) }
+        if let single, watch.position?.numbers.count ?? 1 == 1 {
+            guard case .from(let revision) = watch.request.start else { return route(request, to: [single]) }
+            return resume(request, in: single, from: revision.rawValue)
+        }
         var start: StreamPosition? = watch.position
         if let position = start, !position.belongs(to: history, shards: sharding.count) {
             guard let numbers = lineage.numbers(continuing: position, root: rootHistory) else {
@@ -332,7 +345,7 @@ package struct ShardRouter {
         if let single, let position = start {
             let resumed: HTTP.Request = request.replacingFields([("last-event-id", nil)])
                 .replacingParameters([("from", "\(position.numbers[single])"), ("snapshot", nil)])
-            return route(resumed, to: [single])
+            return resume(resumed, in: single, from: position.numbers[single])
         }
         // Revision 1 is the beginning of every shard.
         if start == nil, case .from(let revision) = watch.request.start {
@@ -389,7 +402,7 @@ package struct ShardRouter {
         var context: MergeContext = MergeContext(
             request, namespace: namespace, sharding: sharding, traits: traits, api: api)
         context.history = history
-        context.lastUnshardedRevision = lineage.unsharded?.revision.rawValue ?? 0
+        context.lineage = lineage
         return context
     }
 }

@@ -18,7 +18,8 @@ package struct Division: FieldCodable, Equatable {
     package internal(set) var plan: DivisionPlan = DivisionPlan()
     /// In the order of their indexes.
     var parents: [ShardID] = []
-    var prepared: [ShardID] = []
+    /// The last revision of each parent; zero until it is prepared.
+    var revisions: [Revision] = []
     package internal(set) var obstacle: String?
     var startedAt: WallTime = WallTime(milliseconds: 0)
 
@@ -26,8 +27,9 @@ package struct Division: FieldCodable, Equatable {
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name, &state, &plan)
-        try f.hidden(&parents, &prepared)
+        try f.hidden(&parents, &revisions)
         try f.hidden(&obstacle, &startedAt)
+        try f.check(revisions.count == parents.count)
     }
 }
 

@@ -44,6 +44,7 @@ package struct DivideNamespace: NamespaceAction, AuthorizedAction {
         var division: Division = Division()
         division.name = name
         division.parents = parents.map(\.shardID)
+        division.revisions = parents.map { _ in .zero }
         division.startedAt = state.lastTime
         division.plan.oldCount = old.count
         division.plan.sharding.count = count
@@ -96,10 +97,11 @@ package struct ReportDivision: NamespaceAction {
     private var name: String = ""
     package private(set) var id: ShardID = .zero
     private(set) var prepared: [ShardID] = []
+    /// The last revision of each prepared parent.
+    private var revisions: [Revision] = []
     package var obstacle: String?
-    /// Those of a prepared parent. They are needed if it is the only one.
+    /// That of a prepared parent. It is needed if that is the only one.
     private var history: HistoryID?
-    private var revision: Revision = .zero
 
     package init() {}
 
@@ -111,12 +113,12 @@ package struct ReportDivision: NamespaceAction {
     mutating func add(_ parent: ShardID, _ state: Keyspace) {
         prepared.append(parent)
         history = state.historyID
-        revision = state.revision
+        revisions.append(state.revision)
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name, &id, &prepared)
-        try f.hidden(&obstacle, &history, &revision)
+        try f.hidden(&obstacle, &history, &revisions)
     }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
@@ -126,18 +128,18 @@ package struct ReportDivision: NamespaceAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         guard var division = state.division(of: name), division.plan.id == id, division.state == .preparing
         else { return NamespaceChange() }
-        division.prepared = division.parents.filter {
-            division.prepared.contains($0) || prepared.contains($0)
+        for (parent, revision) in zip(prepared, revisions) {
+            if let index = division.parents.firstIndex(of: parent) { division.revisions[index] = revision }
         }
         if !state.isDividing(name) {
             division.state = .refused
-        } else if division.prepared == division.parents {
+        } else if !division.revisions.contains(.zero) {
             // This comes before an obstacle, because a sealed own store can't resume.
             division.state = .done
-            replaceParents(by: division.plan, in: &state)
+            replaceParents(of: division, in: &state)
         } else if let obstacle {
             division.state = .refused
-            let late: Namespace? = state.shards(of: name).first { !division.prepared.contains($0.shardID) }
+            let late: Namespace? = division.revisions.firstIndex(of: .zero).map { state.shards(of: name)[$0] }
             division.obstacle = obstacle
             if obstacle == Self.overdue, let late {
                 division.obstacle =
@@ -149,12 +151,14 @@ package struct ReportDivision: NamespaceAction {
         return NamespaceChange()
     }
 
-    private func replaceParents(by plan: DivisionPlan, in state: inout Keyspace) {
+    private func replaceParents(of division: Division, in state: inout Keyspace) {
+        let plan: DivisionPlan = division.plan
         let parents: [Namespace] = state.shards(of: name)
         var layout: ShardLineage.Layout = ShardLineage.Layout()
         layout.shards = parents.map(\.shardID)
         layout.endedAt = state.lastTime
-        if parents.count == 1 { (layout.history, layout.revision) = (history, revision) }
+        layout.revisions = division.revisions
+        if parents.count == 1 { layout.history = history }
         var lineage: ShardLineage = state.lineage(of: parents)
         lineage.layouts.append(layout)
         lineage.latest = plan

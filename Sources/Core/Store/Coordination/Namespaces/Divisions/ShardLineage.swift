@@ -6,16 +6,18 @@ package struct ShardLineage: FieldCodable, Equatable {
     package struct Layout: FieldCodable, Equatable {
         /// In the order of their indexes.
         package var shards: [ShardID] = []
-        /// The history and the last revision of a namespace without shards.
+        /// The last revision of each shard.
+        package var revisions: [Revision] = []
+        /// The history of a namespace without shards.
         package var history: HistoryID?
-        package var revision: Revision = .zero
         /// When the root group replaced it.
         package var endedAt: WallTime = WallTime(milliseconds: 0)
 
         package init() {}
 
         package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-            try f.hidden(&shards, &history, &revision, &endedAt)
+            try f.hidden(&shards, &revisions, &history, &endedAt)
+            try f.check(revisions.count == shards.count)
         }
     }
 
