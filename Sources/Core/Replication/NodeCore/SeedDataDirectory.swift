@@ -1,7 +1,7 @@
 // Creates data directories with an initial state. All members of a restored cluster get the backup's state at
 // the same log position, as if they had been stopped together. A joining node gets its cluster's state.
 public import Consensus
-import Primitives
+package import Primitives
 public import Store
 public import WAL
 
@@ -38,16 +38,8 @@ public func seedDataDirectory<D: Disk>(
         let store = CheckpointStore(disk: disk, directory: directory.checkpointDirectory)
         try store.removeAll()
         if writesCheckpoint {
-            var file = try store.write(position, from: .own)
-            var source = Store.CheckpointWriter(
-                keyspace, cluster: settings.cluster, configuration: members.encode())
-            var bytes = 0
-            while let chunk = source.next() {
-                written(bytes)
-                try file.append(chunk)
-                bytes += chunk.count
-            }
-            _ = try file.finish()
+            try store.write(
+                keyspace, at: position, cluster: settings.cluster, members: members, written: written)
         }
         let identity = DirectoryIdentity(
             cluster: settings.cluster, node: settings.options.id, nodeName: settings.nodeName, group: .first,
@@ -64,5 +56,24 @@ public func seedDataDirectory<D: Disk>(
         throw error
     } catch {
         throw RestoreError("\(error)")
+    }
+}
+
+extension CheckpointStore {
+    /// Writes a whole checkpoint. `written` gets the number of bytes so far.
+    package func write(
+        _ keyspace: Keyspace, at position: LogPosition, cluster: ClusterID, members: Configuration,
+        written: (Int) -> Void
+    ) throws {
+        var file: WAL.CheckpointWriter<D> = try write(position, from: .own)
+        var source: Store.CheckpointWriter = Store.CheckpointWriter(
+            keyspace, cluster: cluster, configuration: members.encode())
+        var bytes: Int = 0
+        while let chunk = source.next() {
+            written(bytes)
+            try file.append(chunk)
+            bytes += chunk.count
+        }
+        _ = try file.finish()
     }
 }

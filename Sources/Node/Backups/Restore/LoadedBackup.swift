@@ -6,6 +6,7 @@ import Replication
 import Security
 import Storage
 package import Store
+import WAL
 
 /// How a single backup file is moved to another time.
 struct RestorePoint {
@@ -104,11 +105,20 @@ package struct LoadedBackup {
         _ progress: BackupProgressHandler
     ) throws(StartError) {
         keyspace.beginNewHistory()
+        let members: Configuration = Configuration(voters: settings.voters)
+        if states != nil, StandbyDirectory(path: settings.dataDirectory).isInitialized {
+            // The replica may never open again, as after a move, and its final backup needs a checkpoint.
+            return try asStartError {
+                try CheckpointStore(disk: PosixDisk(), directory: "\(settings.dataDirectory)/checkpoints")
+                    .write(keyspace, at: position, cluster: settings.cluster, members: members) {
+                        progress("written", $0, nil)
+                    }
+            }
+        }
         states?[settings.dataDirectory] = keyspace
-        if states != nil, StandbyDirectory(path: settings.dataDirectory).isInitialized { return }
         do throws(RestoreError) {
             try seedDataDirectory(
-                settings, with: keyspace, at: position, members: Configuration(voters: settings.voters),
+                settings, with: keyspace, at: position, members: members,
                 diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()),
                 writesCheckpoint: states == nil, on: PosixDisk()
             ) { progress("written", $0, nil) }
