@@ -19,9 +19,12 @@ extension BackupCoordinator {
         if store.stay == nil || !store.isNew, let last = coverage?.gap(before: logBase) {
             reportGap(after: last, "the log was compacted")
         }
-        if let start = coverage?.resumeIndex(logBase: logBase) { rewind(&clock, to: start) }
-        // Without a listing, a shard can't know where the files of its earlier group end.
-        if coverage == nil, store.stay != nil { rewind(&clock, to: logBase) }
+        if let start = coverage?.resumeIndex(logBase: logBase) {
+            rewind(&clock, to: start)
+        } else if store.stay != nil {
+            // The files of a shard's earlier group may not be listed, or not be written yet.
+            rewind(&clock, to: logBase)
+        }
         incremental = clock
     }
 

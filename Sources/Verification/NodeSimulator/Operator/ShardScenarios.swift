@@ -97,6 +97,8 @@ struct ShardScenarios {
         try await compare()
         try await admin.awaitPacking(of: path)
         try await compare()
+        // The copy's shards may have moved before their first backups.
+        try await cluster.runUntilSuccess(["backup", "verify", Cluster.backupDirectory])
         try await admin.retry(Request("DELETE \(path)?confirm=\(Self.copy)"))
     }
 }
