@@ -70,6 +70,7 @@ for i in 4 5 6; do
 done
 start_all "${BACKUPS[@]}" --standby --cluster-name second
 wait_ready
+check "a restart writes the missing checkpoints" test -n "$(ls "$WORK/n4/checkpoints")"
 same "a crash before the first checkpoints loses no write" 60 "$(count 4 '')"
 first
 check "a node of the old site does not serve again" says "has taken over" serve 1 "${BACKUPS[@]}"
