@@ -160,6 +160,10 @@ public struct Replica: Sendable {
     var journal: ShardJournal = ShardJournal()
     /// One for each of the keyspace's shards, in the same order.
     var carried: [ShardState] = []
+    /// While their journals are full, the last entry of the group's log that these have seen.
+    package internal(set) var journalCursor: LogIndex?
+    /// The bytes that the journals may take before their size is checked.
+    var journalRoom: Int = 0
     /// When the first of them needs its upkeep.
     var shardsDue: Instant = .never
     var shardReview: (next: Instant, ledTerm: Term?) = (.zero, nil)

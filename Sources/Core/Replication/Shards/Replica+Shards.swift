@@ -36,12 +36,9 @@ extension Replica {
     mutating func recordApplied(
         _ entry: Entry, inSlot slot: Int, isPut: Bool, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
-        if carried[slot].journal.isKept {
-            carried[slot].journal.append(
-                Entry(
-                    index: keyspace.shards.all[slot].keyspace.appliedIndex,
-                    term: keyspace.shards.all[slot].keyspace.appliedTerm, kind: .command,
-                    payload: entry.payload))
+        if carried[slot].journal.isKept, journalCursor == nil {
+            record(entry, as: keyspace.shards.all[slot].keyspace.appliedIndex, inJournal: slot)
+            if areJournalsFull { journalCursor = entry.index }
         }
         // Only other commands can leave the history incomplete.
         if !isPut { markDue(slot) }

@@ -25,6 +25,7 @@ package struct ShardJournal: Sendable {
 
     /// Whether any reader wants entries.
     var isKept: Bool { maxBytes > 0 }
+    var isKeptForMove: Bool { cursors[Reader.move.rawValue] != nil }
 
     /// The earliest entry whose term is known. The journal has all entries after it.
     package var start: LogPosition? { base ?? entries.first.map(Self.position) }
@@ -42,7 +43,11 @@ package struct ShardJournal: Sendable {
         if let lastIndex, lastIndex.next != entry.index { removeAll() }
         entries.append(entry)
         bytes += Self.size(of: entry)
-        if cursors[Reader.backup.rawValue] != nil { backupBytes += Self.size(of: entry) }
+        if let cursor = cursors[Reader.backup.rawValue] {
+            backupBytes += Self.size(of: entry)
+            // A full backup may be ahead of a journal that is refilled.
+            if entry.index <= cursor.index { keep(after: cursor.index, for: .backup, maxBytes: cursor.maxBytes) }
+        }
         while bytes > maxBytes, entries.count > 1 { removeFirst() }
     }
 
@@ -95,7 +100,7 @@ package struct ShardJournal: Sendable {
             })
     }
 
-    private static func size(of entry: Entry) -> Int { entry.payload.count + entryOverhead }
+    static func size(of entry: Entry) -> Int { entry.payload.count + entryOverhead }
     private static func position(of entry: Entry) -> LogPosition {
         LogPosition(index: entry.index, term: entry.term)
     }

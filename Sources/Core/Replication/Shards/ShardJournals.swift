@@ -42,37 +42,3 @@ package struct ShardJournals: Sendable {
         }
     }
 }
-
-extension Replica {
-    /// Takes over the entries that a restart has replayed.
-    mutating func adopt(_ journals: ShardJournals) {
-        for slot in carried.indices {
-            if let journal = journals.all[carried[slot].id] { carried[slot].journal = journal }
-        }
-        keepJournalsForBackups()
-    }
-
-    /// A shard applies entries before its backups are scheduled, so its journal must not wait for them.
-    mutating func keepJournalsForBackups() {
-        for slot in carried.indices {
-            carried[slot].journal.keepForBackups(
-                of: keyspace.shards.all[slot].keyspace, maxBytes: limits.backupJournalBytes)
-        }
-    }
-}
-
-extension RaftNode {
-    /// Sets how many bytes of entries the carried shards keep for their backups together.
-    package mutating func limitBackupJournals(to bytes: Int) {
-        guard Swift.exchange(&replica.limits.backupJournalBytes, with: bytes) != bytes else { return }
-        replica.keepJournalsForBackups()
-    }
-
-    /// Enforces that limit, and returns the sizes of the journals, the largest first.
-    package mutating func trimBackupJournals() -> [(shard: ShardID, bytes: Int)] {
-        let maxBytes: Int = replica.limits.backupJournalBytes
-        _ = replica.carried.trimJournals(at: \.journal, to: maxBytes)
-        return replica.carried.map { (shard: $0.id, bytes: $0.journal.backupBytes) }
-            .sorted { $0.bytes > $1.bytes }
-    }
-}

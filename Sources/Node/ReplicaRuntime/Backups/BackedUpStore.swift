@@ -56,6 +56,8 @@ protocol BackedUpStore: AnyObject {
     var lastIndex: LogIndex { get }
     func term(at index: LogIndex) -> Term?
     func cachedEntry(at index: LogIndex) -> Entry?
+    /// Whether an applied entry can be read only later.
+    func isPending(_ index: LogIndex) -> Bool
     /// Returns the first of these entries, or nil if the log worker will report them.
     func read(_ range: Range<LogIndex>) -> [Entry]?
     /// Notes that the backups need no entry up to this one.
@@ -107,6 +109,8 @@ final class OwnBackupStore: BackedUpStore {
     var lastIndex: LogIndex { core.raft.lastIndex }
     func term(at index: LogIndex) -> Term? { core.raft.term(at: index) }
     func cachedEntry(at index: LogIndex) -> Entry? { core.node.replica.cachedEntry(at: index) }
+
+    func isPending(_: LogIndex) -> Bool { false }
 
     func read(_ range: Range<LogIndex>) -> [Entry]? {
         diskQueue.deliver(.inspect(token: IncrementalScheduler.token, range))
@@ -161,6 +165,10 @@ final class CarriedBackupStore: BackedUpStore {
     var lastIndex: LogIndex { core.keyspace.appliedIndex }
     func term(at index: LogIndex) -> Term? { withJournal { $0.term(at: index) } }
     func cachedEntry(at index: LogIndex) -> Entry? { withJournal { $0[index] } }
+
+    func isPending(_ index: LogIndex) -> Bool {
+        core.node.replica.journalCursor != nil && index > withJournal { $0.lastIndex } ?? index
+    }
 
     func read(_ range: Range<LogIndex>) -> [Entry]? {
         let previous: LogIndex = LogIndex(range.lowerBound.rawValue - 1)

@@ -72,6 +72,12 @@ extension BackupCoordinator {
             clock.next = store.wakeTime(after: full.plan.incrementalInterval)
             return nil
         }
+        // What is gathered must be written first, because it takes the room of the next entries.
+        if clock.gathered.isEmpty, store.isPending(clock.unread) {
+            store.release(upTo: clock.last)
+            clock.next = store.wakeTime(after: Self.pollInterval)
+            return nil
+        }
         (clock.target, clock.next) = (target, .never)
         return clock.unread..<target.index.next
     }
@@ -82,8 +88,8 @@ extension BackupCoordinator {
         guard let base = full.base else { return stopIncremental() }
         var entries = entries[...]
         if entries.first?.index != clock.unread {
-            // The log was compacted past the next entry to read. Write the entries gathered so far, or skip
-            // ahead if there are none.
+            // The next entry is pending, or the log was compacted past it. Write the entries gathered so far,
+            // or skip ahead if there are none.
             guard !clock.gathered.isEmpty else {
                 return skipIncremental(after: clock.last, "the log was compacted")
             }

@@ -11,7 +11,7 @@ package import Store
 /// Schedules one store's backups: a full one at each interval, and incremental files in
 /// between.
 package final class BackupCoordinator: EnvironmentAccess {
-    private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
+    static let pollInterval: Instant.TimeAmount = .milliseconds(50)
     /// After a promotion, the elections of all groups go before their checkpoints and backups.
     private static let promotionDelay: Instant.TimeAmount = .seconds(5)
 
@@ -188,6 +188,9 @@ package final class BackupCoordinator: EnvironmentAccess {
 
     /// Whether a flush would neither repeat a failure nor follow a file that is being written.
     var mayFlushEarly: Bool { incremental?.next ?? .never != .never && schedule?.incrementalFailure == nil }
+
+    /// Whether the next full backup will make the entries until now unnecessary.
+    var awaitsFullBackup: Bool { incremental == nil && schedule?.isCopying != true }
 
     /// Starts the next incremental file without waiting for its interval.
     package func flush() {

@@ -1,4 +1,5 @@
 import Backups
+import Consensus
 import NodeServices
 import NodeSettings
 import Platform
@@ -23,6 +24,8 @@ final class CarrierBackups: EnvironmentAccess {
         var isRunning: Bool = false
     }
 
+    /// Marks the log reads that refill the journals. No client request uses this value.
+    static let token: UInt64 = IncrementalScheduler.token - 1
     private static let journalCheckInterval: Instant.TimeAmount = .milliseconds(100)
     /// How long a failing location delays the drop of a shard, and how long the copy is retried.
     private static let maxDropDelay: Instant.TimeAmount = .seconds(30)
@@ -32,12 +35,14 @@ final class CarrierBackups: EnvironmentAccess {
     private let core: ReplicaCore
     private let own: BackupCoordinator
     private let limits: BackupLimits
+    private let diskQueue: WorkQueue<LogCommand>
     private let rootCluster: ClusterID
     private var shards: [ShardStay: Attached] = [:]
     private var endings: [ShardStay: Ending] = [:]
     private var seenChanges: UInt64?
     private var wasCheckpointing: Bool = false
     private var journalCheck: (next: Instant, index: LogIndex) = (.zero, .zero)
+    private var isRefilling: Bool = false
     private var clock: ClockOffset = ClockOffset()
     /// Zero while backups are off.
     private var journalBytes: Int = 0
@@ -46,11 +51,12 @@ final class CarrierBackups: EnvironmentAccess {
     /// Wakes the shard that has a connection's request, and returns its downloads.
     var wakeDownloads: (RequestHandle) -> BackupDownloads? = { _ in nil }
 
-    init(beside own: BackupCoordinator, limits: BackupLimits, rootCluster: ClusterID) {
+    init(beside own: BackupCoordinator, queues: ReplicaQueues, rootCluster: ClusterID) {
         environment = own.environment
         core = own.core
         self.own = own
-        self.limits = limits
+        limits = queues.backupLimits
+        diskQueue = queues.disk
         self.rootCluster = rootCluster
         own.carrier = self
     }
@@ -130,7 +136,7 @@ final class CarrierBackups: EnvironmentAccess {
     // MARK: Turns
 
     var deadline: Instant {
-        endings.values.reduce(.never) {
+        endings.values.reduce(hasBacklog ? journalCheck.next : .never) {
             $1.backup == nil || $1.isRunning ? $0 : min($0, $1.retry.nextAttempt)
         }
     }
@@ -149,10 +155,27 @@ final class CarrierBackups: EnvironmentAccess {
         // A restart finds only the entries after the newest checkpoint.
         let isCheckpointing: Bool = core.node.replica.isCheckpointing
         if !exchange(&wasCheckpointing, with: isCheckpointing), isCheckpointing { flush() }
-        if journalCheck.next <= now, journalCheck.index != core.groupStore.appliedIndex {
+        if journalCheck.next <= now, hasBacklog || journalCheck.index != core.groupStore.appliedIndex {
             journalCheck = (now + Self.journalCheckInterval, core.groupStore.appliedIndex)
             relieveJournals()
         }
+        requestRefill()
+    }
+
+    /// Whether the journals have stopped, so that later entries are only in the group's log.
+    private var hasBacklog: Bool { core.node.replica.journalCursor != nil }
+
+    private func requestRefill() {
+        guard !isRefilling, let range = core.node.missingJournalEntries() else { return }
+        guard range.lowerBound >= core.raft.firstIndex else { return core.node.abandonJournalBacklog() }
+        guard !range.isEmpty else { return core.node.refillJournals(with: []) }
+        isRefilling = true
+        diskQueue.deliver(.inspect(token: Self.token, range))
+    }
+
+    func refillJournals(with entries: [Entry]) {
+        isRefilling = false
+        core.node.refillJournals(with: entries)
     }
 
     /// Writes the largest journals early. Most of the limit is left for the time that this takes.
@@ -162,9 +185,12 @@ final class CarrierBackups: EnvironmentAccess {
         for (id, bytes) in sizes {
             guard total > journalBytes / 4 || bytes >= IncrementalScheduler.maxBytes else { return }
             total -= bytes
-            guard let stay = core.groupStore.shards.record(of: id).map(ShardStay.init),
-                let backups = shards[stay]?.backups, backups.mayFlushEarly
-            else { continue }
+            guard let stay = core.groupStore.shards.record(of: id).map(ShardStay.init) else { continue }
+            // Such a shard would hold up the others.
+            if hasBacklog, shards[stay]?.backups.awaitsFullBackup ?? true {
+                _ = core.node.withJournal(of: id) { $0.releaseFromBackups(upTo: $0.lastIndex ?? .zero) }
+            }
+            guard let backups = shards[stay]?.backups, backups.mayFlushEarly else { continue }
             wake(stay)
             backups.flush()
         }

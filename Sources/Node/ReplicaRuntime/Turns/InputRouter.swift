@@ -110,6 +110,7 @@ package final class InputRouter: EnvironmentAccess {
             if configuration.namespace != nil { account.ledger.syncs.record(took) }
             explainer.recordDurable(sequence)
         case .inspected(IncrementalScheduler.token, let entries): backups.appendEntries(entries)
+        case .inspected(CarrierBackups.token, let entries): backups.carrier?.refillJournals(with: entries)
         case .inspected(let token, let entries): queries.finishLogRead(token, entries)
         case .size(let bytes): metrics.logBytes = bytes
         case .storage(let isShort):

@@ -53,7 +53,7 @@ final class CarriedShardHost: EnvironmentAccess {
         self.root = root
         self.outlet = outlet
         backups = CarrierBackups(
-            beside: replica.operations.backups, limits: replica.base.queues.backupLimits,
+            beside: replica.operations.backups, queues: replica.base.queues,
             rootCluster: replica.base.records.rootCluster)
         backups.wake = { [unowned self] stay in
             if let turn = serving[stay.id], turn.record.epoch == stay.epoch { wake(turn) }

@@ -200,6 +200,7 @@ final class ShardSender: EnvironmentAccess {
     private func recordProgress(by change: ChangeShard) {
         switch change.step {
         case .begin:
+            core.node.abandonJournalBacklog()
             let frozen: Keyspace = state
             sentBytes = 0
             sentIndex = frozen.appliedIndex

@@ -1,0 +1,100 @@
+// The journals of a running replica's shards. When the backups fall behind, the journals stop, and are later
+// refilled from the group's log.
+package import Consensus
+package import Primitives
+import Store
+
+extension Replica {
+    /// Takes over the entries that a restart has replayed.
+    mutating func adopt(_ journals: ShardJournals) {
+        for slot in carried.indices {
+            if let journal = journals.all[carried[slot].id] { carried[slot].journal = journal }
+        }
+        keepJournalsForBackups()
+    }
+
+    /// A shard applies entries before its backups are scheduled, so its journal must not wait for them.
+    /// A journal that is behind its shard starts afresh.
+    mutating func keepJournalsForBackups() {
+        journalCursor = nil
+        journalRoom = 0
+        for slot in carried.indices {
+            carried[slot].journal.keepForBackups(
+                of: keyspace.shards.all[slot].keyspace, maxBytes: limits.backupJournalBytes)
+        }
+    }
+
+    /// Adds an entry of the group's log to a shard's journal, where it has this index.
+    mutating func record(_ entry: Entry, as index: LogIndex, inJournal slot: Int) {
+        let term: Term = keyspace.shards.all[slot].record.term(for: entry.term)
+        carried[slot].journal.append(Entry(index: index, term: term, kind: .command, payload: entry.payload))
+        journalRoom -= ShardJournal.size(of: entry)
+        if journalRoom < 0 { measureJournals() }
+    }
+
+    /// The rest of the limit is for the entry that fills the journals.
+    fileprivate mutating func measureJournals() {
+        journalRoom = carried.reduce(limits.backupJournalBytes / 4 * 3) { $0 - $1.journal.backupBytes }
+    }
+
+    /// A move needs each entry at once, so meanwhile the journals drop their oldest ones instead.
+    var areJournalsFull: Bool { journalRoom < 0 && !carried.contains(where: \.journal.isKeptForMove) }
+
+    /// Any change of the shards ends the backlog. So a shard that is active now has applied each of its
+    /// commands since the cursor, and any other none.
+    fileprivate mutating func refillJournals(with entry: Entry) -> Bool {
+        guard journalRoom >= 0, entry.index == journalCursor?.next, entry.index <= keyspace.appliedIndex
+        else { return false }
+        journalCursor = entry.index
+        guard entry.kind == .command,
+            let slot = Command.address(of: entry.payload).flatMap(keyspace.shards.slot(of:)),
+            carried[slot].isActive, let last = carried[slot].journal.lastIndex
+        else { return true }
+        record(entry, as: last.next, inJournal: slot)
+        return true
+    }
+}
+
+extension RaftNode {
+    /// Sets how many bytes of entries the carried shards keep for their backups together.
+    package mutating func limitBackupJournals(to bytes: Int) {
+        guard Swift.exchange(&replica.limits.backupJournalBytes, with: bytes) != bytes else { return }
+        replica.keepJournalsForBackups()
+    }
+
+    /// Enforces that limit, and returns the sizes of the journals, the largest first.
+    package mutating func trimBackupJournals() -> [(shard: ShardID, bytes: Int)] {
+        let maxBytes: Int = replica.limits.backupJournalBytes
+        _ = replica.carried.trimJournals(at: \.journal, to: maxBytes)
+        return replica.carried.map { (shard: $0.id, bytes: $0.journal.backupBytes) }
+            .sorted { $0.bytes > $1.bytes }
+    }
+
+    /// Returns the entries of the group's log that the journals lack, once these have room again.
+    package mutating func missingJournalEntries() -> Range<LogIndex>? {
+        guard let cursor = replica.journalCursor else { return nil }
+        replica.measureJournals()
+        guard replica.journalRoom > replica.limits.backupJournalBytes / 4 else { return nil }
+        return cursor.next..<replica.keyspace.appliedIndex.next
+    }
+
+    /// Passes on entries that were read from the log. The journals then follow the shards again if they have
+    /// caught up.
+    package mutating func refillJournals(with entries: [Entry]) {
+        for entry in entries where !replica.refillJournals(with: entry) { break }
+        while let entry = replica.journalCursor.flatMap({ replica.cache[$0.next] }),
+            replica.refillJournals(with: entry)
+        {}
+        guard replica.journalCursor == replica.keyspace.appliedIndex else { return }
+        invariant(
+            zip(replica.carried, replica.keyspace.shards.all).allSatisfy {
+                !$0.isActive || $0.journal.lastIndex == $1.keyspace.appliedIndex
+            }, "a refilled journal ends with its shard's last entry")
+        replica.journalCursor = nil
+    }
+
+    /// Makes the journals follow their shards at once. The backups of those that were behind get a gap.
+    package mutating func abandonJournalBacklog() {
+        if replica.journalCursor != nil { replica.keepJournalsForBackups() }
+    }
+}
