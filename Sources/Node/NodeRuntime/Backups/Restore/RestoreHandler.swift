@@ -20,6 +20,9 @@ final class RestoreHandler: EnvironmentAccess {
     private static let timeout: Instant.TimeAmount = .seconds(120)
     /// A recovery does not wait longer for the backup location, which may be lost too.
     private static let comparisonTimeout: Instant.TimeAmount = .seconds(10)
+    /// A deleted namespace keeps its memory until its final backups are written, and the nodes report that.
+    private static let releaseTimeout: Instant.TimeAmount = .seconds(15)
+    private static let releaseInterval: Instant.TimeAmount = .milliseconds(250)
 
     private final class Pending {
         let plan: RestorePlan
@@ -32,6 +35,8 @@ final class RestoreHandler: EnvironmentAccess {
         var planned: [PlannedBackup] = []
         /// Other requests take their turns while this one waits for recent files.
         var nextSearch: Instant = .zero
+        /// A job that may fit once a deleted namespace has released its memory.
+        var oversized: (job: RestoreJob, nextCheck: Instant)?
         /// A recovery that is being compared with the backups.
         var comparison: (job: RestoreJob, task: BackgroundTask<RestoreJob>, until: Instant)?
 
@@ -113,6 +118,9 @@ final class RestoreHandler: EnvironmentAccess {
                 .backupUnavailable, "the backups were not read within \(Int(Self.timeout.seconds)) s")
         }
         try authorize(request.plan.namespace, request)
+        if let (job, nextCheck) = request.oversized {
+            return nextCheck <= now ? try begin(job, request) : false
+        }
         let job: RestoreJob?
         switch request.plan.step {
         case .uploadPart(let part): return try receive(part, request)
@@ -127,8 +135,8 @@ final class RestoreHandler: EnvironmentAccess {
             try authorize(Namespace.split(source).namespace, request)
             job = try searchLocation(for: source, at: time, in: history, request)
         }
-        if let job { try begin(job, request) }
-        return job != nil
+        guard let job else { return false }
+        return try begin(job, request)
     }
 
     /// The action checks this again. A client without the permission must not even learn what a backup has.
@@ -138,26 +146,35 @@ final class RestoreHandler: EnvironmentAccess {
         }
     }
 
-    private func begin(_ job: RestoreJob, _ request: Pending) throws(Problem) {
+    /// Returns false if the request must wait.
+    private func begin(_ job: RestoreJob, _ request: Pending) throws(Problem) -> Bool {
         var action: BeginRestore = BeginRestore()
         action.job = job
         action.isConfirmed = request.plan.isConfirmed || request.plan.write == nil
         action.unreachable = root.replica.health.doubtful
+        var copy: Keyspace = root.core.keyspace
+        let trial: Result<RestoreJob, Rejection> = Result { () throws(Rejection) in
+            try action.apply(in: &copy, for: RequestID(high: 0, low: 0))
+        }
+        if case .failure(.coordination(.namespace(.noCapacity(_, _, .memory?)))) = trial,
+            now - request.arrivedAt < Self.releaseTimeout, let source = job.shards.first?.sourceName,
+            root.core.keyspace.shards(of: Namespace.split(source).namespace).isEmpty
+        {
+            request.oversized = (job, now + Self.releaseInterval)
+            return false
+        }
         if var write = request.plan.write {
             write.change = .operation(.act(action))
-            return root.write(write, on: request.handle)
+            root.write(write, on: request.handle)
+            return true
         }
-        var copy: Keyspace = root.core.keyspace
-        let planned: RestoreJob
-        do throws(Rejection) { planned = try action.apply(in: &copy, for: RequestID(high: 0, low: 0)) } catch
-        {
-            throw HTTPAPI.problem(ofRestore: error)
-        }
+        let planned: RestoreJob = try trial.mapError(HTTPAPI.problem(ofRestore:)).get()
         responder.send(
             request.handle,
             responder.api.render(
                 planned: planned, backups: request.planned, traits: request.plan.traits,
                 context: root.core.responseContext()))
+        return true
     }
 
     private func searchLocation(
