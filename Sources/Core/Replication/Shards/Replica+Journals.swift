@@ -33,16 +33,39 @@ extension Replica {
     }
 
     /// The rest of the limit is for the entry that fills the journals.
-    fileprivate mutating func measureJournals() {
+    private mutating func measureJournals() {
         journalRoom = carried.reduce(limits.backupJournalBytes / 4 * 3) { $0 - $1.journal.backupBytes }
     }
 
     /// A move needs each entry at once, so meanwhile the journals drop their oldest ones instead.
     var areJournalsFull: Bool { journalRoom < 0 && !carried.contains(where: \.journal.isKeptForMove) }
 
+    /// Returns the entries of the group's log that the journals lack, once these have room again.
+    mutating func missingJournalEntries() -> Range<LogIndex>? {
+        guard let cursor = journalCursor else { return nil }
+        measureJournals()
+        guard journalRoom > limits.backupJournalBytes / 4 else { return nil }
+        return cursor.next..<keyspace.appliedIndex.next
+    }
+
+    /// Passes on entries that were read from the log. The journals then follow the shards again if they have
+    /// caught up.
+    mutating func refillJournals(with entries: [Entry]) {
+        for entry in entries where !takeMissing(entry) { break }
+        while let entry = journalCursor.flatMap({ cache[$0.next] }),
+            takeMissing(entry)
+        {}
+        guard journalCursor == keyspace.appliedIndex else { return }
+        invariant(
+            zip(carried, keyspace.shards.all).allSatisfy {
+                !$0.isActive || $0.journal.lastIndex == $1.keyspace.appliedIndex
+            }, "a refilled journal ends with its shard's last entry")
+        journalCursor = nil
+    }
+
     /// Any change of the shards ends the backlog. So a shard that is active now has applied each of its
     /// commands since the cursor, and any other none.
-    fileprivate mutating func refillJournals(with entry: Entry) -> Bool {
+    private mutating func takeMissing(_ entry: Entry) -> Bool {
         guard journalRoom >= 0, entry.index == journalCursor?.next, entry.index <= keyspace.appliedIndex
         else { return false }
         journalCursor = entry.index
@@ -70,28 +93,8 @@ extension RaftNode {
             .sorted { $0.bytes > $1.bytes }
     }
 
-    /// Returns the entries of the group's log that the journals lack, once these have room again.
-    package mutating func missingJournalEntries() -> Range<LogIndex>? {
-        guard let cursor = replica.journalCursor else { return nil }
-        replica.measureJournals()
-        guard replica.journalRoom > replica.limits.backupJournalBytes / 4 else { return nil }
-        return cursor.next..<replica.keyspace.appliedIndex.next
-    }
-
-    /// Passes on entries that were read from the log. The journals then follow the shards again if they have
-    /// caught up.
-    package mutating func refillJournals(with entries: [Entry]) {
-        for entry in entries where !replica.refillJournals(with: entry) { break }
-        while let entry = replica.journalCursor.flatMap({ replica.cache[$0.next] }),
-            replica.refillJournals(with: entry)
-        {}
-        guard replica.journalCursor == replica.keyspace.appliedIndex else { return }
-        invariant(
-            zip(replica.carried, replica.keyspace.shards.all).allSatisfy {
-                !$0.isActive || $0.journal.lastIndex == $1.keyspace.appliedIndex
-            }, "a refilled journal ends with its shard's last entry")
-        replica.journalCursor = nil
-    }
+    package mutating func missingJournalEntries() -> Range<LogIndex>? { replica.missingJournalEntries() }
+    package mutating func refillJournals(with entries: [Entry]) { replica.refillJournals(with: entries) }
 
     /// Makes the journals follow their shards at once. The backups of those that were behind get a gap.
     package mutating func abandonJournalBacklog() {

@@ -46,7 +46,9 @@ package struct ShardJournal: Sendable {
         if let cursor = cursors[Reader.backup.rawValue] {
             backupBytes += Self.size(of: entry)
             // A full backup may be ahead of a journal that is refilled.
-            if entry.index <= cursor.index { keep(after: cursor.index, for: .backup, maxBytes: cursor.maxBytes) }
+            if entry.index <= cursor.index {
+                keep(after: cursor.index, for: .backup, maxBytes: cursor.maxBytes)
+            }
         }
         while bytes > maxBytes, entries.count > 1 { removeFirst() }
     }
