@@ -55,6 +55,9 @@ struct ShardScenarios {
         try await procedures.awaitHealth()
         try await journal.requireAllEntries(.durable)
         if cluster.takesBackups {
+            let burst: BurstWorkload = BurstWorkload(cluster, path: path)
+            burst.start()
+            try await burst.finish()
             try await restoreCopy(of: name, with: moves.writes)
             // After a division or a restore, a directory has the files of several histories.
             try await Restore(cluster, procedures: procedures).check(journal, mayNameFiles: kind == .pinning)
