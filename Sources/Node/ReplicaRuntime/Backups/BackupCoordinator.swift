@@ -189,8 +189,7 @@ package final class BackupCoordinator: EnvironmentAccess {
     /// Whether a flush would neither repeat a failure nor follow a file that is being written.
     var mayFlushEarly: Bool { incremental?.next ?? .never != .never && schedule?.incrementalFailure == nil }
 
-    /// Whether the next full backup will make the entries until now unnecessary.
-    var awaitsFullBackup: Bool { incremental == nil && schedule?.isCopying != true }
+    var writesIncrementals: Bool { incremental != nil && mayWrite && schedule?.incrementalFailure == nil }
 
     /// Starts the next incremental file without waiting for its interval.
     package func flush() {

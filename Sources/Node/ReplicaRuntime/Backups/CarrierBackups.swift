@@ -27,6 +27,8 @@ final class CarrierBackups: EnvironmentAccess {
     /// Marks the log reads that refill the journals. No client request uses this value.
     static let token: UInt64 = IncrementalScheduler.token - 1
     private static let journalCheckInterval: Instant.TimeAmount = .milliseconds(100)
+    /// How long a shard whose files are not written may keep the journals full for all others.
+    private static let maxStall: Instant.TimeAmount = .seconds(60)
     /// How long a failing location delays the drop of a shard, and how long the copy is retried.
     private static let maxDropDelay: Instant.TimeAmount = .seconds(30)
     private static let maxRetryTime: Instant.TimeAmount = .seconds(60)
@@ -43,6 +45,7 @@ final class CarrierBackups: EnvironmentAccess {
     private var wasCheckpointing: Bool = false
     private var journalCheck: (next: Instant, index: LogIndex) = (.zero, .zero)
     private var isRefilling: Bool = false
+    private var stalledSince: [ShardStay: Instant] = [:]
     private var clock: ClockOffset = ClockOffset()
     /// Zero while backups are off.
     private var journalBytes: Int = 0
@@ -103,6 +106,7 @@ final class CarrierBackups: EnvironmentAccess {
             if shard.record.hasEntries, !isCopyOfOwn(shard.record) { beginEnding(of: shard) }
             limits.stopWaiting(stay)
             shards[stay] = nil
+            stalledSince[stay] = nil
         }
     }
 
@@ -127,6 +131,7 @@ final class CarrierBackups: EnvironmentAccess {
                 shards[next]?.backups.schedule?.next = .zero
             }
         case .incrementalBackup(let last, let failure):
+            if last != nil { stalledSince[stay] = nil }
             shards[stay]?.backups.recordIncremental(upTo: last, failure)
         case .finalBackup(let failure): recordEnding(of: stay, failure)
         default: preconditionFailure("only backups report to a carried shard")
@@ -166,8 +171,9 @@ final class CarrierBackups: EnvironmentAccess {
     private var hasBacklog: Bool { core.node.replica.journalCursor != nil }
 
     private func requestRefill() {
-        guard !isRefilling, let range = core.node.missingJournalEntries() else { return }
-        guard range.lowerBound >= core.raft.firstIndex else { return core.node.abandonJournalBacklog() }
+        guard let cursor = core.node.replica.journalCursor, !isRefilling else { return }
+        guard cursor.next >= core.raft.firstIndex else { return core.node.abandonJournalBacklog() }
+        guard let range = core.node.missingJournalEntries() else { return }
         guard !range.isEmpty else { return core.node.refillJournals(with: []) }
         isRefilling = true
         diskQueue.deliver(.inspect(token: Self.token, range))
@@ -186,14 +192,19 @@ final class CarrierBackups: EnvironmentAccess {
             guard total > journalBytes / 4 || bytes >= IncrementalScheduler.maxBytes else { return }
             total -= bytes
             guard let stay = core.groupStore.shards.record(of: id).map(ShardStay.init) else { continue }
-            // Such a shard would hold up the others.
-            if hasBacklog, shards[stay]?.backups.awaitsFullBackup ?? true {
-                _ = core.node.withJournal(of: id) { $0.releaseFromBackups(upTo: $0.lastIndex ?? .zero) }
-            }
+            if hasBacklog { releaseIfStalled(stay) }
             guard let backups = shards[stay]?.backups, backups.mayFlushEarly else { continue }
             wake(stay)
             backups.flush()
         }
+    }
+
+    private func releaseIfStalled(_ stay: ShardStay) {
+        guard shards[stay]?.backups.writesIncrementals != true else { return }
+        let since: Instant = stalledSince[stay] ?? now
+        stalledSince[stay] = since
+        guard now - since >= Self.maxStall else { return }
+        _ = core.node.withJournal(of: stay.id) { $0.releaseFromBackups(upTo: $0.lastIndex ?? .zero) }
     }
 
     // MARK: The end of a shard

@@ -118,6 +118,9 @@ final class RestoreHandler: EnvironmentAccess {
                 .backupUnavailable, "the backups were not read within \(Int(Self.timeout.seconds)) s")
         }
         try authorize(request.plan.namespace, request)
+        if case .fromLocation(let source, _, _) = request.plan.step {
+            try authorize(Namespace.split(source).namespace, request)
+        }
         if let (job, nextCheck) = request.oversized {
             return nextCheck <= now ? try begin(job, request) : false
         }
@@ -132,7 +135,6 @@ final class RestoreHandler: EnvironmentAccess {
             job = declared
         case .recover: job = try recovery(for: request)
         case .fromLocation(let source, let time, let history):
-            try authorize(Namespace.split(source).namespace, request)
             job = try searchLocation(for: source, at: time, in: history, request)
         }
         guard let job else { return false }
