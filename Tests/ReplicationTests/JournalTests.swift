@@ -65,14 +65,18 @@ private struct Carrier {
         }
     }
 
-    @Test func `a change of the shards ends the backlog`() {
+    @Test func `a shard that was paused leaves the backlog, and the other is refilled`() throws {
         var carrier = Carrier()
-        for _ in 0..<20 { carrier.put(to: ShardID(2)) }
-        #expect(carrier.harness.replica.journalCursor != nil)
-        carrier.harness.replica.followShards(replacing: [], at: carrier.harness.now)
-        carrier.harness.replica.refillJournals(with: carrier.log)
-        carrier.put(to: ShardID(2))
-        let journal = carrier.harness.replica.carried[0].journal
+        for step in 0..<40 { carrier.put(to: Carrier.shards[step % 2]) }
+        for phase in [ShardRecord.Phase.paused, .active] {
+            carrier.harness.replica.keyspace.shards.all[1].record.phase = phase
+            carrier.harness.replica.followShards(replacing: [], at: carrier.harness.now)
+            carrier.put(to: Carrier.shards[1])
+        }
+        for _ in 0..<20 { try carrier.backUp(0) }
+        let isComplete = carrier.copied[0].map(\.payload) == carrier.written[0]
+        #expect(isComplete && carrier.harness.replica.journalCursor == nil)
+        let journal = carrier.harness.replica.carried[1].journal
         #expect(journal.start?.index == LogIndex(20) && journal.lastIndex == LogIndex(21))
     }
 }

@@ -202,6 +202,7 @@ extension Replica {
     private mutating func replaceKeyspace(with loaded: Keyspace, at now: Instant) {
         let old: [CarriedShard] = keyspace.shards.all
         keyspace = loaded
+        for slot in carried.indices { carried[slot].awaitsRefill = false }
         followShards(replacing: old, at: now)
         if isPlanted(.installForgetsTimers) { return }
         restartTimers(at: now)

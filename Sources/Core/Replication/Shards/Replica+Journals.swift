@@ -14,11 +14,11 @@ extension Replica {
     }
 
     /// A shard applies entries before its backups are scheduled, so its journal must not wait for them.
-    /// A journal that is behind its shard starts afresh.
+    /// A journal that is behind its shard starts afresh, unless it will be refilled.
     mutating func keepJournalsForBackups() {
-        journalCursor = nil
+        if !carried.contains(where: \.awaitsRefill) { journalCursor = nil }
         journalRoom = 0
-        for slot in carried.indices {
+        for slot in carried.indices where !carried[slot].awaitsRefill {
             carried[slot].journal.keepForBackups(
                 of: keyspace.shards.all[slot].keyspace, maxBytes: limits.backupJournalBytes)
         }
@@ -37,8 +37,22 @@ extension Replica {
         journalRoom = carried.reduce(limits.backupJournalBytes / 4 * 3) { $0 - $1.journal.backupBytes }
     }
 
-    /// A move needs each entry at once, so meanwhile the journals drop their oldest ones instead.
-    var areJournalsFull: Bool { journalRoom < 0 && !carried.contains(where: \.journal.isKeptForMove) }
+    /// A move needs each entry at once, so its shard's journal drops the oldest ones instead.
+    mutating func stopJournals(after index: LogIndex) {
+        guard limits.backupJournalBytes > 0 else { return }
+        for slot in carried.indices where carried[slot].isActive && !carried[slot].journal.isKeptForMove {
+            carried[slot].awaitsRefill = true
+            journalCursor = index
+        }
+    }
+
+    /// Makes the journal of a shard, or with nil all of them, follow the shard at once.
+    mutating func resumeJournals(of shard: ShardID? = nil) {
+        for slot in carried.indices where shard ?? carried[slot].id == carried[slot].id {
+            carried[slot].awaitsRefill = false
+        }
+        keepJournalsForBackups()
+    }
 
     /// Returns the entries of the group's log that the journals lack, once these have room again.
     mutating func missingJournalEntries() -> Range<LogIndex>? {
@@ -58,20 +72,19 @@ extension Replica {
         guard journalCursor == keyspace.appliedIndex else { return }
         invariant(
             zip(carried, keyspace.shards.all).allSatisfy {
-                !$0.isActive || $0.journal.lastIndex == $1.keyspace.appliedIndex
+                !$0.awaitsRefill || $0.journal.lastIndex == $1.keyspace.appliedIndex
             }, "a refilled journal ends with its shard's last entry")
-        journalCursor = nil
+        resumeJournals()
     }
 
-    /// Any change of the shards ends the backlog. So a shard that is active now has applied each of its
-    /// commands since the cursor, and any other none.
+    /// An active shard applies each of its commands, so counting them gives their indexes.
     private mutating func takeMissing(_ entry: Entry) -> Bool {
         guard journalRoom >= 0, entry.index == journalCursor?.next, entry.index <= keyspace.appliedIndex
         else { return false }
         journalCursor = entry.index
         guard entry.kind == .command,
             let slot = Command.address(of: entry.payload).flatMap(keyspace.shards.slot(of:)),
-            carried[slot].isActive, let last = carried[slot].journal.lastIndex
+            carried[slot].awaitsRefill, let last = carried[slot].journal.lastIndex
         else { return true }
         record(entry, as: last.next, inJournal: slot)
         return true
@@ -82,7 +95,7 @@ extension RaftNode {
     /// Sets how many bytes of entries the carried shards keep for their backups together.
     package mutating func limitBackupJournals(to bytes: Int) {
         guard Swift.exchange(&replica.limits.backupJournalBytes, with: bytes) != bytes else { return }
-        replica.keepJournalsForBackups()
+        if bytes == 0 { replica.resumeJournals() } else { replica.keepJournalsForBackups() }
     }
 
     /// Enforces that limit, and returns the sizes of the journals, the largest first.
@@ -96,8 +109,12 @@ extension RaftNode {
     package mutating func missingJournalEntries() -> Range<LogIndex>? { replica.missingJournalEntries() }
     package mutating func refillJournals(with entries: [Entry]) { replica.refillJournals(with: entries) }
 
-    /// Makes the journals follow their shards at once. The backups of those that were behind get a gap.
-    package mutating func abandonJournalBacklog() {
-        if replica.journalCursor != nil { replica.keepJournalsForBackups() }
+    package func awaitsRefill(_ shard: ShardID) -> Bool {
+        replica.keyspace.shards.slot(of: shard).map { replica.carried[$0].awaitsRefill } ?? false
+    }
+
+    /// The backups of a shard whose journal was behind get a gap.
+    package mutating func abandonJournalBacklog(of shard: ShardID? = nil) {
+        replica.resumeJournals(of: shard)
     }
 }

@@ -11,6 +11,8 @@ struct ShardState: Sendable {
     /// When the shard next needs its upkeep.
     var due: Instant = .zero
     var journal: ShardJournal = ShardJournal()
+    /// Whether the journal ends at ``Replica/journalCursor``. The shard has then been active ever since.
+    var awaitsRefill: Bool = false
 }
 
 /// The last state of a shard that the group no longer has.
@@ -36,9 +38,9 @@ extension Replica {
     mutating func recordApplied(
         _ entry: Entry, inSlot slot: Int, isPut: Bool, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
-        if carried[slot].journal.isKept, journalCursor == nil {
+        if carried[slot].journal.isKept, !carried[slot].awaitsRefill {
             record(entry, as: keyspace.shards.all[slot].keyspace.appliedIndex, inJournal: slot)
-            if areJournalsFull { journalCursor = entry.index }
+            if journalRoom < 0, journalCursor == nil { stopJournals(after: entry.index) }
         }
         // Only other commands can leave the history incomplete.
         if !isPut { markDue(slot) }
@@ -64,6 +66,7 @@ extension Replica {
         for slot in carried.indices {
             let isActive: Bool = keyspace.shards.all[slot].record.phase == .active
             guard exchange(&carried[slot].isActive, with: isActive) != isActive else { continue }
+            carried[slot].awaitsRefill = false
             if isActive { restartTimers(ofSlot: slot, at: now) } else { markDue(slot) }
         }
         keepJournalsForBackups()

@@ -167,7 +167,7 @@ final class CarriedBackupStore: BackedUpStore {
     func cachedEntry(at index: LogIndex) -> Entry? { withJournal { $0[index] } }
 
     func isPending(_ index: LogIndex) -> Bool {
-        core.node.replica.journalCursor != nil && index > withJournal { $0.lastIndex } ?? index
+        core.node.awaitsRefill(shard.id) && index > withJournal { $0.lastIndex } ?? index
     }
 
     func read(_ range: Range<LogIndex>) -> [Entry]? {

@@ -9,11 +9,7 @@ import Store
 /// One step is in flight at a time. After a change of leader, the new one begins a further attempt.
 final class ShardSender: EnvironmentAccess {
     private enum Stage {
-        case begin
-        /// The writer has the rest of the checkpoint, after these chunks.
-        case copy(CheckpointWriter, chunks: [[UInt8]])
-        case follow
-        case arrived
+        case begin, copy, follow, arrived
     }
 
     /// Small steps leave room for the clients' writes in the destination's log.
@@ -39,6 +35,9 @@ final class ShardSender: EnvironmentAccess {
     private let submitter: CommandSubmitter
     private let root: RootLink
     private var stage: Stage = .begin
+    /// The rest of the checkpoint. The writer must change in place, because it collects the changed keys.
+    private var chunks: [[UInt8]] = []
+    private var writer: CheckpointWriter?
     private var attempts: UInt64 = 1
     private var sentBytes: Int = 0
     /// The last entry of the shard that the destination has, or will have with the checkpoint.
@@ -65,7 +64,7 @@ final class ShardSender: EnvironmentAccess {
         progressAt = core.now
     }
 
-    var hasArrived: Bool { if case .arrived = stage { true } else { false } }
+    var hasArrived: Bool { stage == .arrived }
     var deadline: Instant { hasArrived ? .never : retryAt }
 
     func stop() { keepJournal(after: nil) }
@@ -120,16 +119,15 @@ final class ShardSender: EnvironmentAccess {
     private func nextStep() -> ChangeShard? {
         switch stage {
         case .begin: return change(.begin)
-        case .copy(var writer, var chunks):
+        case .copy:
             // The checkpoint's small blocks share a step.
             var next: ChangeShard = change(.receive)
             next.position = UInt64(sentBytes)
             while next.bytes.count < Self.stepBytes {
-                if chunks.isEmpty { chunks = writer.next()?.chunks(ofAtMost: 2 * Self.stepBytes) ?? [] }
+                if chunks.isEmpty { chunks = writer?.next()?.chunks(ofAtMost: 2 * Self.stepBytes) ?? [] }
                 guard !chunks.isEmpty else { break }
                 next.bytes += chunks.removeFirst()
             }
-            stage = .copy(writer, chunks: chunks)
             return next.bytes.isEmpty ? change(.load) : next
         case .follow: return nextEntries()
         case .arrived: return nil
@@ -200,16 +198,20 @@ final class ShardSender: EnvironmentAccess {
     private func recordProgress(by change: ChangeShard) {
         switch change.step {
         case .begin:
-            core.node.abandonJournalBacklog()
+            core.node.abandonJournalBacklog(of: entry.shardID)
             let frozen: Keyspace = state
             sentBytes = 0
             sentIndex = frozen.appliedIndex
             followSteps = 0
             isCaughtUp = false
             keepJournal(after: sentIndex)
-            stage = .copy(CheckpointWriter(frozen, cluster: .zero, group: entry.shardID), chunks: [])
+            chunks = []
+            writer = CheckpointWriter(frozen, cluster: .zero, group: entry.shardID)
+            stage = .copy
         case .receive: sentBytes += change.bytes.count
-        case .load: stage = .follow
+        case .load:
+            writer = nil
+            stage = .follow
         case .follow:
             sentIndex = sentIndex + UInt64(change.entries.count)
             followSteps += 1
