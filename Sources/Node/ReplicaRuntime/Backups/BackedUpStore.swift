@@ -45,6 +45,8 @@ protocol BackedUpStore: AnyObject {
 
     /// Nil while the store has further entries here. Otherwise the last one to copy; zero for none.
     var end: LogIndex? { get }
+    /// Whether the store has ended in a group that goes on, so that no final backup will copy its entries.
+    var isDivided: Bool { get }
     /// The store alone, without any entry after its end.
     var state: Keyspace { get }
     /// Whether the group's checkpoints have this store and nothing else.
@@ -102,6 +104,7 @@ final class OwnBackupStore: BackedUpStore {
         return isCarrier ? .zero : core.groupStore.shards.sealedOwnStore?.keyspace.appliedIndex ?? .zero
     }
 
+    var isDivided: Bool { end ?? .zero > .zero && core.groupStore.shards.all.count > 1 }
     var state: Keyspace { core.groupStore.shards.sealedOwnStore?.keyspace ?? core.groupStore.ownStore }
     var hasCheckpoints: Bool { core.groupStore.shards.isEmpty }
 
@@ -158,6 +161,7 @@ final class CarriedBackupStore: BackedUpStore {
         return isHere && !core.environment.hasShardLeft ? nil : .zero
     }
 
+    var isDivided: Bool { false }
     var state: Keyspace { core.keyspace }
     var hasCheckpoints: Bool { false }
 

@@ -44,6 +44,8 @@ extension BackupCoordinator {
     func finish(at end: LogIndex) {
         guard let next = schedule?.next else { return }
         guard end > .zero else { return (schedule, incremental) = (nil, nil) }
+        // After a restart, only a full backup starts the incremental files.
+        if incremental == nil, store.isDivided { return }
         if next != .never { incremental?.expedite(at: now) }
         schedule?.next = .never
         recordClaim()

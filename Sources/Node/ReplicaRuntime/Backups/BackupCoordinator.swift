@@ -97,7 +97,7 @@ package final class BackupCoordinator: EnvironmentAccess {
         // After a restart, back up immediately, before compaction drops log entries that are not backed up
         // yet. A new group first commits its history ID (its random identity).
         let delay: Instant.TimeAmount = core.keyspace.historyID == nil ? .seconds(10) : .zero
-        guard store.end == nil else { return schedule = nil }
+        guard store.end == nil || store.isDivided else { return schedule = nil }
         schedule = environment.configuration.scheduledBackups.map {
             BackupScheduler(plan: $0, next: start + min($0.interval, delay))
         }
@@ -185,6 +185,9 @@ package final class BackupCoordinator: EnvironmentAccess {
 
     /// The last entry in the incremental backups; nil if there are none, or the store has no later one.
     var copiedIndex: LogIndex? { incremental.flatMap { $0.last == store.end ? nil : $0.last } }
+
+    /// Whether the backups are on, and have yet to reach the store's end.
+    var lacksEnd: Bool { schedule != nil && incremental?.last != store.end }
 
     /// Whether a flush would neither repeat a failure nor follow a file that is being written.
     var mayFlushEarly: Bool { incremental?.next ?? .never != .never && schedule?.incrementalFailure == nil }

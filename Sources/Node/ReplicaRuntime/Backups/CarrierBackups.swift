@@ -215,8 +215,9 @@ final class CarrierBackups: EnvironmentAccess {
     func delaysDrop(of id: ShardID) -> Bool {
         guard let record = core.groupStore.shards.record(of: id) else { return false }
         if isCopyOfOwn(record) {
-            return own.copiedIndex != nil
-                && wall.milliseconds - record.sealedAt.milliseconds < Self.maxDropDelay.milliseconds
+            let sinceSeal: Instant.TimeAmount = .milliseconds(
+                Int(wall.milliseconds - record.sealedAt.milliseconds))
+            return own.lacksEnd && min(sinceSeal, now - environment.startedAt) < Self.maxDropDelay
         }
         guard let ending = endings[ShardStay(record)] else { return false }
         return ending.backup != nil && now - ending.retry.since < Self.maxDropDelay
