@@ -65,6 +65,19 @@ private struct Carrier {
         }
     }
 
+    @Test(arguments: [5, 40], [3_000, 30_000])
+    func `a new limit costs no entry`(puts: Int, limit: Int) throws {
+        var carrier = Carrier()
+        for _ in 0..<puts { carrier.put(to: Carrier.shards[0]) }
+        carrier.harness.replica.limits.backupJournalBytes = limit
+        carrier.harness.replica.keepJournalsForBackups()
+        carrier.harness.replica.boundJournals()
+        carrier.put(to: Carrier.shards[0])
+        for _ in 0..<40 { try carrier.backUp(0) }
+        let isComplete = carrier.copied[0].map(\.payload) == carrier.written[0]
+        #expect(isComplete)
+    }
+
     @Test func `a shard that was paused leaves the backlog, and the other is refilled`() throws {
         var carrier = Carrier()
         for step in 0..<40 { carrier.put(to: Carrier.shards[step % 2]) }

@@ -27,7 +27,9 @@ extension Replica {
     /// Adds an entry of the group's log to a shard's journal, where it has this index.
     mutating func record(_ entry: Entry, as index: LogIndex, inJournal slot: Int) {
         let term: Term = keyspace.shards.all[slot].record.term(for: entry.term)
-        carried[slot].journal.append(Entry(index: index, term: term, kind: .command, payload: entry.payload))
+        carried[slot].journal.append(
+            Entry(index: index, term: term, kind: .command, payload: entry.payload),
+            dropsOldest: carried[slot].journal.isKeptForMove)
         journalRoom -= ShardJournal.size(of: entry)
         if journalRoom < 0 { measureJournals() }
     }
@@ -44,6 +46,14 @@ extension Replica {
             carried[slot].awaitsRefill = true
             journalCursor = index
         }
+    }
+
+    /// Stopped journals do not grow, so they keep their entries even if the limit has shrunk.
+    mutating func boundJournals() {
+        measureJournals()
+        if journalRoom < 0, journalCursor == nil { stopJournals(after: keyspace.appliedIndex) }
+        let maxBytes: Int = limits.backupJournalBytes / (journalCursor == nil ? 1 : 4)
+        _ = carried.trimJournals(at: \.journal, to: maxBytes) { !$0.awaitsRefill }
     }
 
     /// Makes the journal of a shard, or with nil all of them, follow the shard at once.
@@ -100,8 +110,7 @@ extension RaftNode {
 
     /// Enforces that limit, and returns the sizes of the journals, the largest first.
     package mutating func trimBackupJournals() -> [(shard: ShardID, bytes: Int)] {
-        let maxBytes: Int = replica.limits.backupJournalBytes
-        _ = replica.carried.trimJournals(at: \.journal, to: maxBytes)
+        replica.boundJournals()
         return replica.carried.map { (shard: $0.id, bytes: $0.journal.backupBytes) }
             .sorted { $0.bytes > $1.bytes }
     }

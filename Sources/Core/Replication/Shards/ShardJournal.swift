@@ -38,8 +38,8 @@ package struct ShardJournal: Sendable {
 
     package func term(at index: LogIndex) -> Term? { base?.index == index ? base?.term : self[index]?.term }
 
-    /// Beyond the limit the oldest entries are dropped, which their reader finds as a gap.
-    mutating func append(_ entry: Entry) {
+    /// A reader finds a gap if the oldest entries are dropped beyond the limit.
+    mutating func append(_ entry: Entry, dropsOldest: Bool = true) {
         if let lastIndex, lastIndex.next != entry.index { removeAll() }
         entries.append(entry)
         bytes += Self.size(of: entry)
@@ -50,7 +50,7 @@ package struct ShardJournal: Sendable {
                 keep(after: cursor.index, for: .backup, maxBytes: cursor.maxBytes)
             }
         }
-        while bytes > maxBytes, entries.count > 1 { removeFirst() }
+        while dropsOldest, bytes > maxBytes, entries.count > 1 { removeFirst() }
     }
 
     /// Keeps a shard's next entries for its backups, and the earlier ones if they lead up to its state.
@@ -126,9 +126,12 @@ package struct ShardJournal: Sendable {
 
 extension MutableCollection {
     /// Shortens the longest journals until all fit. Returns the bytes that they then keep for backups.
-    mutating func trimJournals(at path: WritableKeyPath<Element, ShardJournal>, to maxBytes: Int) -> Int {
+    mutating func trimJournals(
+        at path: WritableKeyPath<Element, ShardJournal>, to maxBytes: Int,
+        where isIncluded: (Element) -> Bool = { _ in true }
+    ) -> Int {
         while true {
-            let sizes: [(index: Index, bytes: Int)] = indices.map {
+            let sizes: [(index: Index, bytes: Int)] = indices.filter { isIncluded(self[$0]) }.map {
                 ($0, self[$0][keyPath: path].backupBytes)
             }
             let total: Int = sizes.reduce(0) { $0 + $1.bytes }
