@@ -9,7 +9,7 @@ package struct StoreInventory: Sendable {
         /// It was in use when its cluster last wrote a backup.
         case current
         case deleted
-        /// A restore, a recovery or a new namespace of the same name has followed it.
+        /// A restore, a recovery, a division or a new namespace of the same name has followed it.
         case replaced
     }
 
@@ -116,11 +116,11 @@ private struct Inventory {
                 current.append((nil, root.id))
             }
         }
+        let former: StoreInventory.State = groups[name] ?? groups["\(name).0"] == nil ? .deleted : .replaced
         var rows: [StoreInventory] = []
         for history in histories {
             let root: HistoryID? = current.first { $0.id == history.id }?.root
             guard isSelected([history.id, root ?? history.clusterHistory]) else { continue }
-            let former: StoreInventory.State = groups[name] == nil ? .deleted : .replaced
             rows.append(try row(history, of: name, state: root == nil ? former : .current))
         }
         guard current.contains(where: { $0.id == nil && isSelected([$0.root]) }) else { return rows }

@@ -35,7 +35,9 @@ package struct SeedLoader: Sendable {
 
     /// Finds a namespace in the node's backup location.
     /// Returns nil if the search is to be repeated, because more files are expected.
-    package func plan(restoring target: String, from source: RecentBackups) throws(Failure) -> Plan? {
+    package func plan(restoring target: String, among shardCount: Int, from source: RecentBackups)
+        throws(Failure) -> Plan?
+    {
         let repository: BackupRepository = try repository()
         repository.choice.required = source.history.map { [$0] } ?? []
         let found: NamespacePlan?
@@ -49,6 +51,13 @@ package struct SeedLoader: Sendable {
         guard let plan = found else { return nil }
         guard plan.stores.count == 1 || Namespace.split(target).shard == nil else {
             throw Failure(.backupInvalid, "'\(source.name)' has several shards, so it can't replace one")
+        }
+        if Namespace.split(target).shard != nil, let count = plan.settings?.sharding.count, count < shardCount
+        {
+            throw Failure(
+                .backupInvalid,
+                "the backup of '\(source.name)' is from before a division into \(shardCount) shards: "
+                    + "restore the whole namespace, or this shard under another name")
         }
         for store in plan.stores where source.history != nil {
             let isFound: Bool

@@ -196,12 +196,13 @@ final class RestoreHandler: EnvironmentAccess {
             backups.history = history
             survey.flushBackups(of: source)
             request.backups = backups
+            let shardCount: Int = root.core.keyspace.shards(of: request.plan.namespace).count
             search = (
                 request,
                 BackgroundTask(on: workers.restores) {
                     [loader = builder.loader, target = request.plan.target, backups] _ in
                     Result { () throws(RestoreJob.Failure) in
-                        try loader.plan(restoring: target, from: backups)
+                        try loader.plan(restoring: target, among: shardCount, from: backups)
                     }
                 }
             )
