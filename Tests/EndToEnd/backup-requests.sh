@@ -2,11 +2,8 @@
 # How many requests a node with the default intervals sends to its bucket: idle with 1 and 48 shards, and busy with 48.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
-unset "${!AWS_@}"
-store=http://127.0.0.1:$((PORT + 50))
-python3 "$(dirname "$0")/bucket.py" $((PORT + 50)) here-1 KEY SECRET &
-PID[9]=$!
-export AWS_REGION=here-1 AWS_ENDPOINT_URL=$store AWS_ACCESS_KEY_ID=KEY AWS_SECRET_ACCESS_KEY=SECRET
+# shellcheck source=Tests/EndToEnd/bucket-lib.sh
+. "$(dirname "$0")/bucket-lib.sh"
 WINDOW=240
 requests() { get "$store/_requests" | grep -c "site$1/"; }
 write() { get -X PUT "$(url "$1")/ns/app/kv/k[1-400]" -d v >/dev/null; }

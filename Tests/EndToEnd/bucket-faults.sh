@@ -2,11 +2,8 @@
 # A bucket that cuts its responses, withholds objects, stays silent, or is behind a proxy that answers in its place.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
-unset "${!AWS_@}"
-store=http://127.0.0.1:$((PORT + 50))
-python3 "$(dirname "$0")/bucket.py" $((PORT + 50)) here-1 KEY SECRET &
-PID[9]=$!
-export AWS_REGION=here-1 AWS_ENDPOINT_URL=$store AWS_ACCESS_KEY_ID=KEY AWS_SECRET_ACCESS_KEY=SECRET
+# shellcheck source=Tests/EndToEnd/bucket-lib.sh
+. "$(dirname "$0")/bucket-lib.sh"
 backups=s3://bucket/b
 
 faults() { get -X PUT "$store/_faults" -d "$*"; }

@@ -2,11 +2,8 @@
 # A namespace is divided after a crash, before its backups have resumed. They must still get its last writes.
 # shellcheck source=../lib.sh
 . "$(dirname "$0")/../lib.sh"
-unset "${!AWS_@}"
-store=http://127.0.0.1:$((PORT + 50))
-python3 "$(dirname "$0")/../bucket.py" $((PORT + 50)) here-1 KEY SECRET &
-PID[9]=$!
-export AWS_REGION=here-1 AWS_ENDPOINT_URL=$store AWS_ACCESS_KEY_ID=KEY AWS_SECRET_ACCESS_KEY=SECRET
+# shellcheck source=../bucket-lib.sh
+. "$(dirname "$0")/../bucket-lib.sh"
 parley() { "$PARLEY_BIN" "$@" --endpoints "$(url 1)"; }
 has_backup() { get "$store/_keys" | grep -q '^b/ns-app/.*\.parley$'; }
 serve() { start 1 --backup-to s3://bucket/b --backup-incremental-every 1s && wait_ready; }

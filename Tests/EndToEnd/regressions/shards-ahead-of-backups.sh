@@ -2,11 +2,8 @@
 # While a bucket hangs, shards get more writes than their journals hold. The backups must still have no gap.
 # shellcheck source=../lib.sh
 . "$(dirname "$0")/../lib.sh"
-unset "${!AWS_@}"
-store=http://127.0.0.1:$((PORT + 50))
-python3 "$(dirname "$0")/../bucket.py" $((PORT + 50)) here-1 KEY SECRET &
-PID[9]=$!
-export AWS_REGION=here-1 AWS_ENDPOINT_URL=$store AWS_ACCESS_KEY_ID=KEY AWS_SECRET_ACCESS_KEY=SECRET
+# shellcheck source=../bucket-lib.sh
+. "$(dirname "$0")/../bucket-lib.sh"
 backups=s3://bucket/b
 # shellcheck disable=SC2016 # jq's variable
 reaches() {
